@@ -4,8 +4,12 @@
 //! A connection outlives its certificate, so a client that has missed a renewal fails only when it
 //! next connects. A certificate therefore counts while its connection is open. Each user's latest
 //! handshake also counts for a day, which covers scheduled jobs.
+//!
+//! Only a new handshake shows a renewal. So as the expiry nears, clients that reread their files are
+//! asked to reconnect, which they can still do with the old certificate.
 
 use std::collections::{BTreeMap, HashMap};
+use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -18,6 +22,8 @@ const MAX_USERS: usize = 100;
 /// How often the member looks for certificates that must be renewed.
 const CHECK: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+/// A client is not asked to reconnect with less time than this left for its handshake.
+const LAST_RECONNECTION: Duration = Duration::from_secs(10);
 
 /// The certificates of a member's clients. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +31,8 @@ pub struct ClientCertificates(Arc<Mutex<Handshakes>>);
 
 #[derive(Debug, Default)]
 struct Handshakes {
-    open: Slab<Arc<Handshake>>,
+    /// None after [`InUse::superseded`].
+    open: Slab<Option<Arc<Handshake>>>,
     /// By user, for at most [`MAX_USERS`].
     latest: HashMap<String, Arc<Handshake>>,
 }
@@ -62,7 +69,7 @@ impl ClientCertificates {
         {
             latest.remove(&last.validity.subject);
         }
-        InUse(self.clone(), open.insert(handshake))
+        InUse(self.clone(), open.insert(Some(handshake)))
     }
 
     /// The certificate of each user that expires first, in the order of their expiry.
@@ -86,7 +93,7 @@ impl ClientCertificates {
                     .is_some_and(|it| revocations.is_revoked(it));
                 now - it.time < DAY && it.validity.expiry(date) != Expiry::Past && !is_revoked
             });
-            let open = open.iter().map(|(_, it)| it);
+            let open = open.iter().filter_map(|(_, it)| it.as_ref());
             Vec::from_iter(open.chain(latest.values()).cloned())
         };
 
@@ -125,6 +132,39 @@ impl ClientCertificates {
     }
 }
 
+impl InUse {
+    /// Returns when the client should show its current certificate: at least daily while the expiry
+    /// is near, and more often towards its end.
+    pub(crate) async fn reconnection_due(&self, now: impl Fn() -> SystemTime) {
+        let Self(certificates, slot) = self;
+        let Some(handshake) = certificates.0.lock().open[*slot].clone() else {
+            return pending().await;
+        };
+        let left = || {
+            end(&handshake.validity)
+                .duration_since(now())
+                .unwrap_or_default()
+        };
+        // Spreads the connections that share a certificate.
+        let share = 0.25 + (slot % 64) as f64 / 256.0;
+        loop {
+            tokio::time::sleep(left().min(2 * DAY).mul_f64(share)).await;
+            if left() < LAST_RECONNECTION {
+                return pending().await;
+            }
+            if handshake.validity.expiry(now()) == Expiry::Near {
+                return;
+            }
+        }
+    }
+
+    /// Stops counting the certificate, because the client opens another connection that counts.
+    pub(crate) fn superseded(&self) {
+        let Self(certificates, slot) = self;
+        certificates.0.lock().open[*slot] = None;
+    }
+}
+
 impl Drop for InUse {
     fn drop(&mut self) {
         let Self(certificates, slot) = self;
@@ -132,11 +172,14 @@ impl Drop for InUse {
     }
 }
 
+fn end(certificate: &Validity) -> SystemTime {
+    UNIX_EPOCH + Duration::from_secs(certificate.end_secs.try_into().unwrap_or(0))
+}
+
 fn warn(certificate: &Validity, state: &str) {
-    let end = UNIX_EPOCH + Duration::from_secs(certificate.end_secs.try_into().unwrap_or(0));
     tracing::warn!(
         user = certificate.subject,
-        expires = %humantime::format_rfc3339_seconds(end),
+        expires = %humantime::format_rfc3339_seconds(end(certificate)),
         "a client certificate {state}; renew it, and then reconnect the client"
     );
 }
@@ -165,6 +208,24 @@ mod tests {
             let all = self.by_user_at(&Revocations::default(), now, date);
             all.iter().map(|it| it.end_secs / 86400).collect()
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_never_renews_reconnects_only_before_the_expiry_and_stays_reported() {
+        let (certificates, began) = (ClientCertificates::default(), tokio::time::Instant::now());
+        let now = || UNIX_EPOCH + began.elapsed();
+        let (mut current, mut asked) = (certificates.connect("api", 365), Vec::new());
+        while tokio::time::timeout(400 * DAY, current.reconnection_due(now))
+            .await
+            .is_ok()
+        {
+            asked.push(began.elapsed());
+            current = certificates.connect("api", 365);
+        }
+        assert!((30..100).contains(&asked.len()), "{asked:?}");
+        let notice = 335 * DAY..=365 * DAY - LAST_RECONNECTION;
+        assert!(asked.iter().all(|it| notice.contains(it)), "{asked:?}");
+        assert_eq!(certificates.end_days_after(400 * DAY), [365]);
     }
 
     #[test]

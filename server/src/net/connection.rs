@@ -47,6 +47,7 @@ use super::{
     ConnectionLimits, HANDSHAKE_TIMEOUT, HEADERS_BYTES, Handler, SMALL_FRAMES_BUDGET_BYTES,
     Traffic, http1, http2, rejection,
 };
+use crate::client_certificates::InUse;
 use crate::metrics::ClientMeter;
 use crate::threads::task::spawn_local;
 
@@ -90,12 +91,13 @@ pub(super) async fn serve(
         address: accepted.socket.remote_address(),
         common_name: None,
         holder: None,
+        certificate: None,
         encrypted: accepted.session.is_some(),
         is_gateway: false,
     };
 
     let session = accepted.session.as_ref();
-    let _certificate = session.and_then(|it| limits.certificates.connected(it));
+    client.certificate = session.and_then(|it| limits.certificates.connected(it).map(Arc::new));
     let socket: ClientSocket = match (accepted.session, accepted.socket) {
         (None, Socket::Tcp(socket)) => Box::new(TcpStream::from_std(socket)?),
         (None, Socket::Unix(socket)) => Box::new(UnixStream::from_std(socket)?),
@@ -288,10 +290,15 @@ async fn serve_http2(
     let library = connection.library.clone();
     let sent_away = goaway_due(reception, &library, &limits.drain, &registration.departure);
     let mut sent_away = pin!(sent_away.fuse());
+    let mut expiry_nears = Box::pin(reconnection_due(connection.client.certificate.clone()));
     loop {
         tokio::select! {
             () = poll_fn(|cx| connection.poll(cx)) => return,
             () = &mut sent_away, if may_leave => connection.http.graceful_shutdown(),
+            certificate = &mut expiry_nears => {
+                connection.ask_for_new_handshake(&certificate);
+                expiry_nears.set(reconnection_due(Some(certificate)));
+            }
             () = registration.departure.turn() => connection.depart(&registration.departure),
             _ = stopping.wait_for(|stop| *stop) => break,
         }
@@ -307,6 +314,16 @@ async fn serve_http2(
     // Calls that are still open after this time are cut off, because watches never end by
     // themselves.
     let _cut_off = timeout(limits.grace, poll_fn(|cx| connection.poll(cx))).await;
+}
+
+async fn reconnection_due(certificate: Option<Arc<InUse>>) -> Arc<InUse> {
+    let Some(certificate) = certificate else {
+        return std::future::pending().await;
+    };
+    certificate
+        .reconnection_due(std::time::SystemTime::now)
+        .await;
+    certificate
 }
 
 /// Logs the error that has ended a connection, unless the client has ended it.
@@ -429,6 +446,18 @@ impl<H: Handler> Served<H> {
                 probe.hurry(GOAWAY_TIMEOUT)
             }
             _ => departure.end_streams(),
+        }
+    }
+
+    /// Sends GOAWAY to a client that then reconnects at once, with its current certificate files.
+    /// No stream ends. Other libraries keep a certificate in memory for as long as its connection.
+    fn ask_for_new_handshake(&mut self, certificate: &InUse) {
+        if self.library.get().is_some_and(Library::is_go) {
+            // Its streams keep this connection open.
+            certificate.superseded();
+            self.http.graceful_shutdown();
+        } else if self.library.get() == Some(Library::Keystead) && self.http.has_streams() {
+            self.http.graceful_shutdown();
         }
     }
 

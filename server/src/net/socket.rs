@@ -6,6 +6,8 @@ use std::sync::Arc;
 use keystead_tls::Holder;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::client_certificates::InUse;
+
 /// All kinds have this one type, so that h2 and hyper are compiled once.
 pub(super) type ClientSocket = Box<dyn ByteStream>;
 
@@ -22,6 +24,8 @@ pub struct Client {
     pub common_name: Option<Arc<str>>,
     /// The holder of that certificate, if the cluster can revoke it.
     pub holder: Option<Arc<Holder>>,
+    /// Reports when that certificate expires.
+    pub(crate) certificate: Option<Arc<InUse>>,
     /// Whether the connection uses TLS.
     pub encrypted: bool,
     /// Whether it is the member's own gateway, which has taken the memory for its requests already.

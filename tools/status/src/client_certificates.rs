@@ -9,7 +9,7 @@ const EXPIRY: &str = "keystead_client_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_client_certificate_start_timestamp_seconds";
 
 const ADVICE: &str = "Renew it and copy it to its clients, which cannot reconnect with an \
-                      expired one. Then disconnect them, so that the members see the new one.";
+                      expired one. If this warning stays, disconnect them to check the new one.";
 
 /// The finding for connected clients whose certificates have expired.
 pub(crate) fn expired(cluster: &Cluster, now_secs: f64) -> Option<Finding> {

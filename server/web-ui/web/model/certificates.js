@@ -76,7 +76,7 @@ export function* clientCertificates({ members }, nowSecs, state) {
   yield {
     tone: "warning",
     sentence: `The client certificate of ${first} ${hasExpired ? `expired ${time} ago` : `expires in ${time}`}.`,
-    advice: `Renew it and copy it to its clients, which cannot reconnect with an expired one. Then disconnect them, so that the members see the new one.${more}`,
+    advice: `Renew it and copy it to its clients, which cannot reconnect with an expired one. If this warning stays, disconnect them to check the new one.${more}`,
     commands: [
       "keystead cert renew DIRECTORY USER   # the directory created by keystead init",
       "keystead top disconnect --of-user USER",
