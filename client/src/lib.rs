@@ -8,7 +8,7 @@
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
 //! use keystead_client::*;
 //!
-//! let client = ClientBuilder::from_env()?.connect().await?; // or Client::connect(options)
+//! let client = ClientBuilder::from_env()?.connect().await?;
 //! // This client sees only keys with this prefix.
 //! let client = client.namespace("tour/");
 //! client.kv().put("greeting", "hello").await?;
@@ -24,7 +24,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/keys/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/keys/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! client.kv().put("greeting", "hello").await?;
 //! let greeting = client.kv().get("greeting").await?.expect("it was just written");
@@ -69,7 +69,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/watch/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/watch/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! // Reports every change from now on, and reconnects by itself.
 //! let watcher = client.watch(Watch::new(KeyRange::prefix("gree"))).await?;
@@ -90,7 +90,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/sessions/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/sessions/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! use std::time::Duration;
 //!
@@ -114,7 +114,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/locks/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/locks/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! let lock = client.lock("locks/report");
 //! let guard = lock.lock().await?;
@@ -137,7 +137,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/elections/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/elections/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! let election = client.election("elections/scheduler");
 //! let mut observer = election.observe();
@@ -162,7 +162,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/registry/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/registry/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! let registration = client.register("services/api", Endpoint::new("10.0.0.1:80")).await?;
 //! let api = client.resolve("services/api").await?;
@@ -183,7 +183,7 @@
 //! # #[tokio::main] async fn main() -> Result<()> {
 //! # // Runs only with a server, which examples/run starts.
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
-//! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/caches/");
+//! # let client = ClientBuilder::from_env()?.connect().await?.namespace("tour/caches/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! let config = client.cache(KeyRange::prefix("config/")).await?;
 //! client.kv().put("config/color", "red").await?;

@@ -3,12 +3,12 @@
 //! Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `cargo run -p keystead-examples --bin cache`
 
 use keystead_client::{
-    CacheNotice, Client, ConnectOptions, Delete, EventKind, KeyRange, Result, Subscription,
+    CacheNotice, ClientBuilder, Delete, EventKind, KeyRange, Result, Subscription,
 };
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/cache/");
     client.delete_with(Delete::new(KeyRange::all())).await?;
     client.put("config/color", "red").await?;

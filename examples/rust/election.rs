@@ -2,11 +2,11 @@
 //!
 //! Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `cargo run -p keystead-examples --bin election`
 
-use keystead_client::{Client, ConnectOptions, LeaderEvent, Observer, Result};
+use keystead_client::{ClientBuilder, LeaderEvent, Observer, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/election/");
     let election = client.election("scheduler");
 

@@ -2,11 +2,11 @@
 //!
 //! Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `cargo run -p keystead-examples --bin kv`
 
-use keystead_client::{Change, Client, ConnectOptions, Delete, KeyRange, Range, Result, Scan};
+use keystead_client::{Change, ClientBuilder, Delete, KeyRange, Range, Result, Scan};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     // This client adds the prefix to every key and sees no others.
     let client = client.namespace("examples/kv/");
     client.delete_with(Delete::new(KeyRange::all())).await?;

@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Loss, Put, Result};
+use keystead_client::{ClientBuilder, Loss, Put, Result};
 
 const TTL: Duration = Duration::from_secs(6);
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/lease/");
 
     // A plain lease expires unless it is renewed.

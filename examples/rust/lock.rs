@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Kind, Result};
+use keystead_client::{ClientBuilder, Kind, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/lock/");
     let lock = client.lock("report");
 

@@ -12,7 +12,7 @@ fn url() -> String {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::new([url()])).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     // The arguments in the page's table.
     let (url, key, value, name) = (url(), "key", "value", "name");
     let (compares, ops) = ([Compare::missing(key)], [Op::Put(Put::new(key, value))]);

@@ -3,13 +3,11 @@
 //! Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `cargo run -p keystead-examples --bin registry`
 
 use keystead_client::serde_json::json;
-use keystead_client::{
-    Client, ConnectOptions, Endpoint, KeyRange, Pick, Range, RegistrationState, Result,
-};
+use keystead_client::{ClientBuilder, Endpoint, KeyRange, Pick, Range, RegistrationState, Result};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/registry/");
     let api = client.resolve("api").await?;
 

@@ -2,11 +2,11 @@
 //!
 //! Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `cargo run -p keystead-examples --bin txn`
 
-use keystead_client::{Client, Compare, ConnectOptions, KeyValue, Op, Put, Relation, Result, Txn};
+use keystead_client::{Client, ClientBuilder, Compare, KeyValue, Op, Put, Relation, Result, Txn};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/txn/");
     client.put("alice", "10").await?;
     client.put("bob", "0").await?;

@@ -2,13 +2,11 @@
 //!
 //! Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `cargo run -p keystead-examples --bin watch`
 
-use keystead_client::{
-    Client, ConnectOptions, Delete, EventKind, KeyRange, Notice, OnGap, Result, Watch,
-};
+use keystead_client::{ClientBuilder, Delete, EventKind, KeyRange, Notice, OnGap, Result, Watch};
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let client = Client::connect(ConnectOptions::from_env()).await?;
+    let client = ClientBuilder::from_env()?.connect().await?;
     let client = client.namespace("examples/watch/");
     client.delete_with(Delete::new(KeyRange::all())).await?;
     client.put("color", "red").await?;
