@@ -15,6 +15,7 @@ import contextlib
 import functools
 import inspect
 import sys
+import types
 import weakref
 from collections.abc import Coroutine
 from typing import Generic, NoReturn, TypeVar
@@ -233,6 +234,9 @@ def awaited(method):
 
     if sys.version_info >= (3, 12):
         return inspect.markcoroutinefunction(call)
+    if type(call) is not types.FunctionType:
+        # A compiler such as Nuitka has made it, and its code cannot be replaced.
+        return method
     # Python 3.11 has its marker in asyncio, which is slow to import. This flag changes only what `inspect` reports: an
     # instruction creates a coroutine, and `call` does not have it.
     call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
