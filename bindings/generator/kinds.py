@@ -119,6 +119,13 @@ KINDS = {
         Taken("$: *const *const c_char, len: usize", "texts($, len)?"),
         "chance(2) ? texts() : NULL, chance(2) ? chance(5) : SIZE_MAX",
     ),
+    "Timeout": Kind(
+        "Duration",
+        Taken("$: DurationArg", "$.0"),
+        "args.duration()?",
+        Taken("$_ms: i64", "duration($_ms)?"),
+        "integer()",
+    ),
     "Ttl": Kind("Duration", Taken("$: Ttl", "$.0"), "args.ttl()?", Taken("$_ms: i64", "ttl($_ms)?"), "integer()"),
 }
 

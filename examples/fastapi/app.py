@@ -46,6 +46,14 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
 app = FastAPI(lifespan=lifespan)
 
 
+@app.get("/ready")
+async def ready() -> None:
+    try:
+        await client.ready("500ms")
+    except keystead.KeysteadError as cause:
+        raise HTTPException(503, str(cause)) from cause
+
+
 async def locked(name: str) -> AsyncIterator[keystead.AsyncGuard]:
     try:
         async with client.lock(f"locks/{name}", timeout="30s") as guard:

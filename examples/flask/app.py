@@ -32,8 +32,11 @@ def addresses() -> list[str]:
 
 @app.get("/ready")
 def ready() -> tuple[str, int]:
-    cause = client.connection_status().cause
-    return (cause, 503) if cause else ("ready", 200)
+    try:
+        client.ready("500ms")
+    except keystead.KeysteadError as cause:
+        return str(cause), 503
+    return "ready", 200
 
 
 @app.get("/metrics")

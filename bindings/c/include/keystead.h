@@ -969,7 +969,7 @@ typedef struct ks_texts {
  */
 typedef struct ks_connection_status {
   /**
-   * False before the first connection, and while every endpoint is unreachable or has no quorum.
+   * False before the first connection, while every endpoint is unreachable or has no quorum, and while the credentials are rejected.
    */
   bool connected;
   /**
@@ -2676,10 +2676,11 @@ ks_client *ks_with_options(ks_client *client, const ks_call_options *options, ks
 ks_texts *ks_endpoints(ks_client *client, ks_error **error);
 
 /**
- * Whether the cluster is available, with counts for metrics. It never waits.
+ * What the client last knew of the cluster, with counts for metrics. It never waits. For a readiness probe, use `ks_ready`.
  * NULL, with an error, if there is no such client or it is closed.
  */
-ks_connection_status *ks_client_status(ks_client *client, ks_error **error);
+ks_connection_status *ks_client_status(ks_client *client,
+                                       ks_error **error);
 
 /**
  * Whether the client was closed or freed.
@@ -2697,6 +2698,14 @@ bool ks_set_threads(int64_t threads,
  * The version of the library that runs. `KS_VERSION` is that of the header.
  */
 const char *ks_version(void);
+
+/**
+ * Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a quorum, but no permission.
+ * No result. Fails with the cause after `timeout_ms` at most, so wait for it with -1.
+ */
+KS_MUST_USE
+ks_call *ks_ready(ks_client *client,
+                  int64_t timeout_ms);
 
 /**
  * A client of one endpoint only, with the same options. Result: a `ks_client`.

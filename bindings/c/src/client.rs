@@ -5,7 +5,7 @@ use std::ffi::c_char;
 use keystead_facade as facade;
 use keystead_facade::{Connect, Error, Result, call_options};
 
-use crate::arguments::{Options, flag, ks_bytes, optional_text, path, text, texts, time};
+use crate::arguments::{Options, duration, flag, ks_bytes, optional_text, path, text, texts, time};
 use crate::call::{ks_call, prepare, prepare_read};
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -194,7 +194,7 @@ pub unsafe extern "C" fn ks_endpoints(
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_connection_status {
-    /// False before the first connection, and while every endpoint is unreachable or has no quorum.
+    /// False before the first connection, while every endpoint is unreachable or has no quorum, and while the credentials are rejected.
     pub connected: bool,
     /// Since when the client has been connected, or the cluster unavailable: a `time_t`.
     pub since: i64,
@@ -212,7 +212,7 @@ pub struct ks_connection_status {
     pub lost_sessions: u64,
 }
 
-/// Whether the cluster is available, with counts for metrics. It never waits.
+/// What the client last knew of the cluster, with counts for metrics. It never waits. For a readiness probe, use `ks_ready`.
 /// NULL, with an error, if there is no such client or it is closed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_client_status(
@@ -263,6 +263,13 @@ pub extern "C" fn ks_version() -> *const c_char {
 }
 
 // From here on, bindings/generate writes the code.
+
+/// Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a quorum, but no permission.
+/// No result. Fails with the cause after `timeout_ms` at most, so wait for it with -1.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_ready(client: *mut ks_client, timeout_ms: i64) -> *mut ks_call {
+    prepare_read(|| Ok(handles::get(client)?.ready(duration(timeout_ms)?)))
+}
 
 /// A client of one endpoint only, with the same options. Result: a `ks_client`.
 #[unsafe(no_mangle)]

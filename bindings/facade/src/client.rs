@@ -11,6 +11,7 @@ use keystead_client::bytes::Bytes;
 use keystead_client::{CallOptions, ClientBuilder, ConnectionStatus};
 
 use crate::call::Call;
+use crate::connect::above_zero;
 use crate::error::Result;
 use crate::fork::OnePerProcess;
 use crate::view::{CachedClient, Origin, View};
@@ -68,6 +69,16 @@ impl Client {
                 false => client.ready().await,
             }
         })
+    }
+
+    /// Creates a call of [`client::Client::ready_within`].
+    pub fn ready(&self, timeout: Duration) -> Call<()> {
+        match above_zero(timeout, "timeout") {
+            Ok(timeout) => {
+                self.call(move |client| async move { client.ready_within(timeout).await })
+            }
+            Err(refused) => Call::failed(refused.into()),
+        }
     }
 
     /// The same client, limited to the keys that start with `prefix` within the current namespace.

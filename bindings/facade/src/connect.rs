@@ -162,7 +162,7 @@ fn nameserver(name: &str) -> Result<SocketAddr, Refused> {
     name.parse().map_err(refused)
 }
 
-fn above_zero(length: Duration, name: &str) -> Result<Duration, Refused> {
+pub(crate) fn above_zero(length: Duration, name: &str) -> Result<Duration, Refused> {
     if length.is_zero() {
         return Err(Refused::Value(format!("{name} must be greater than zero")));
     }

@@ -12,6 +12,7 @@ use crate::named;
 #[rustfmt::skip]
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     Ok(Some(match method {
+        "Client.ready" => args.object::<Client>()?.ready(args.duration()?).into(),
         "Client.at" => args.object::<Client>()?.at(args.text()?).into(),
         "Client.close" => args.object::<Client>()?.close().into(),
         "Client.syncEndpoints" => args.object::<Client>()?.sync_endpoints().into(),

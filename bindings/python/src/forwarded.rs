@@ -21,6 +21,10 @@ impl Client {
         self.0.connect().into()
     }
 
+    fn ready(&self, timeout: DurationArg) -> Call {
+        self.0.ready(timeout.0).into()
+    }
+
     fn at(&self, endpoint: String) -> Call {
         self.0.at(endpoint).into()
     }

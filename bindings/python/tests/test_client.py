@@ -19,6 +19,9 @@ def test_a_client_connects_to_whoever_answers(face, member):
     status = client.connection_status()
     assert (status.connected, status.cause, status.endpoint) == (True, None, member.endpoint)
     assert (status.calls, status.failures, status.lost_sessions) == (4, 0, 0)
+    face.do(client.ready("30s"))
+    with pytest.raises(keystead.InvalidArgument):
+        face.do(client.ready(0))
     assert face.do(client.sync_endpoints()) == [member.endpoint]
     there = face.do(client.at(member.endpoint))
     assert there.endpoints == [member.endpoint] and face.do(there.get("nothing")) is None
@@ -36,6 +39,8 @@ def test_a_lasting_outage_is_logged_once_and_ends_with_a_new_profile(tmp_path, c
         until(lambda: not client.connection_status().connected and warnings(), "warning")
         with pytest.raises(keystead.Unavailable):
             client.with_options(deadline="2500ms").get("key")
+        with pytest.raises(keystead.Unavailable, match="refused"):
+            client.ready("10ms")
         (tmp_path / "endpoints").write_text(server.endpoint)
         until(lambda: client.connection_status().connected, "connection")
     assert len(warnings()) == 1 and "refused" in warnings()[0]

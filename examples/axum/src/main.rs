@@ -49,6 +49,7 @@ async fn serve(client: &Client, listener: TcpListener) -> Result<(), Error> {
     let config = client.cache(KeyRange::prefix("greeter/config/")).await?;
     let router = Router::new()
         .route("/greet/{name}", get(greet))
+        .route("/ready", get(ready).with_state(client.clone()))
         .with_state(config);
     let (stop, stopped) = oneshot::channel::<()>();
     let server = axum::serve(listener, router)
@@ -82,6 +83,11 @@ async fn greet(
         .map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
     let greeting = greeting.map_or("Hello".into(), |it| it.value);
     Ok(format!("{}, {name}!", String::from_utf8_lossy(&greeting)))
+}
+
+async fn ready(State(client): State<Client>) -> Result<(), (StatusCode, String)> {
+    let served = client.ready_within(Duration::from_millis(500)).await;
+    served.map_err(|cause| (StatusCode::SERVICE_UNAVAILABLE, cause.to_string()))
 }
 
 /// The leader's work.

@@ -337,7 +337,13 @@ public:
         return detail::record<detail::names>(detail::checked(ks_endpoints, handle_));
     }
 
-    /// Whether the cluster is available, with counts for metrics. It never waits.
+    /// Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a
+    /// quorum, but no permission. Fails with the cause after `timeout` at most.
+    Returns<Face, void> ready(std::chrono::milliseconds timeout) const {
+        return Face::run(ks_ready(handle_, timeout.count()), detail::nothing);
+    }
+
+    /// What the client last knew of the cluster, with counts for metrics. It never waits.
     ConnectionStatus connection_status() const {
         return detail::record<detail::connection_status>(detail::checked(ks_client_status, handle_));
     }

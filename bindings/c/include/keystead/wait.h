@@ -241,6 +241,16 @@ static inline ks_client *ks_wait_connect(const char *endpoints, const ks_connect
 }
 
 /**
+ * Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a quorum, but no permission.
+ * No result. Fails with the cause after `timeout_ms` at most, so wait for it with -1.
+ *
+ * Runs `ks_ready` and waits as `ks_wait` does. Returns whether it succeeded.
+ */
+static inline bool ks_wait_ready(ks_client *client, int64_t timeout_ms, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_ready(client, timeout_ms), wait_ms, error);
+}
+
+/**
  * A client of one endpoint only, with the same options. Result: a `ks_client`.
  *
  * Runs `ks_at` and waits as `ks_wait` does. Free the result with `ks_free`.

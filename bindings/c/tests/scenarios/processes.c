@@ -21,6 +21,7 @@ void a_client_connects_to_whoever_answers(void) {
     ks_connection_status *status = keep(ks_client_status(here, &error));
     check(status->connected && status->cause[0] == 0 && strcmp(status->endpoint, known->texts[1]) == 0);
     check(status->since > 0 && status->calls == 4 && status->failures == 0 && status->lost_sessions == 0);
+    ok(ks_ready(here, 30000));
     ks_texts *synced = ok(ks_sync_endpoints(here));
     check(synced->len == 1);
     ks_client *there = ok(ks_at(here, synced->texts[0]));

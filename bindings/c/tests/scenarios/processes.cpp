@@ -78,6 +78,7 @@ SCENARIO(a_client_connects_to_whoever_answers) {
     const auto status = here.connection_status();
     expect(status.connected && status.cause.empty() && status.endpoint == url);
     expect(status.calls == 4 && status.failures == 0 && status.lost_sessions == 0);
+    here.ready(30s);
     const std::vector<std::string> synced = here.sync_endpoints();
     expect(synced.size() == 1 && !here.at(synced[0]).get("nothing"));
 }

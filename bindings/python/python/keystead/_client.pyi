@@ -423,10 +423,17 @@ class Client:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
     def at(self, endpoint: str) -> Self:
         """A client of one endpoint only, for calls to a certain member. It connects with its first call."""
-    def connection_status(self) -> ConnectionStatus:
-        """Whether the cluster is available, with counts for metrics. It never waits.
+    def ready(self, timeout: Duration) -> None:
+        """Checks that the cluster serves this client now, for a readiness probe. It makes one authenticated request
+        that needs a quorum, but no permission.
 
-        An idle or disconnected client asks the cluster in the background, and a later call reports the result.
+        Raises the cause, such as `Unavailable` or `Unauthenticated`, after `timeout` seconds at most.
+        """
+    def connection_status(self) -> ConnectionStatus:
+        """What the client last knew of the cluster, with counts for metrics. It never waits.
+
+        An idle or disconnected client asks the cluster in the background, and a later call reports the result. For a
+        readiness probe, use `ready`.
         """
     def sync_endpoints(self) -> list[str]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a
@@ -929,10 +936,17 @@ class AsyncClient:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
     def at(self, endpoint: str) -> Coroutine[Any, Any, Self]:
         """A client of one endpoint only, for calls to a certain member. It connects with its first call."""
-    def connection_status(self) -> ConnectionStatus:
-        """Whether the cluster is available, with counts for metrics. It never waits.
+    def ready(self, timeout: Duration) -> Coroutine[Any, Any, None]:
+        """Checks that the cluster serves this client now, for a readiness probe. It makes one authenticated request
+        that needs a quorum, but no permission.
 
-        An idle or disconnected client asks the cluster in the background, and a later call reports the result.
+        Raises the cause, such as `Unavailable` or `Unauthenticated`, after `timeout` seconds at most.
+        """
+    def connection_status(self) -> ConnectionStatus:
+        """What the client last knew of the cluster, with counts for metrics. It never waits.
+
+        An idle or disconnected client asks the cluster in the background, and a later call reports the result. For a
+        readiness probe, use `ready`.
         """
     def sync_endpoints(self) -> Coroutine[Any, Any, list[str]]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a

@@ -440,10 +440,19 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
             self._native.at(endpoint), lambda native: self._view(native, self._origin.then("at", endpoint))
         )
 
-    def connection_status(self) -> ConnectionStatus:
-        """Whether the cluster is available, with counts for metrics. It never waits.
+    def ready(self, timeout: Duration) -> Returns[None]:
+        """Checks that the cluster serves this client now, for a readiness probe. It makes one authenticated request
+        that needs a quorum, but no permission.
 
-        An idle or disconnected client asks the cluster in the background, and a later call reports the result.
+        Raises the cause, such as `Unavailable` or `Unauthenticated`, after `timeout` seconds at most.
+        """
+        return self._run(self._native.ready(timeout))
+
+    def connection_status(self) -> ConnectionStatus:
+        """What the client last knew of the cluster, with counts for metrics. It never waits.
+
+        An idle or disconnected client asks the cluster in the background, and a later call reports the result. For a
+        readiness probe, use `ready`.
         """
         connected, since, cause, endpoint, counts = self._native.connection_status()
         return ConnectionStatus(connected, datetime.fromtimestamp(since, UTC), cause, endpoint, *counts)

@@ -88,6 +88,7 @@ pub(super) const METHODS: &[Method] = methods! { |c, k, it|
     "Client.leases": Read => c.leases();
     "Client.locks Lock.locked": Read => c.locks(k);
     "Client.jobs": Read => c.jobs(k);
+    "Client.ready": Read => c.ready_within(WAIT);
     "Client.sync_endpoints": Read => c.sync_endpoints();
     "Watch.request_progress": Read [c.watch(Watch::new(keys()))] => it.request_progress();
     "Session.put": Write [c.session(TTL)] => it.put_ephemeral(k, "");

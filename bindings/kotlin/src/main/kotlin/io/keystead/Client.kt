@@ -317,7 +317,13 @@ public class Client private constructor(
 
     private fun view(request: Request, prefix: String) = request.now { Client(this, connection, prefix) }
 
-    /** Whether the cluster is available, with counts for metrics. It never waits. */
+    /**
+     * Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a quorum, but no
+     * permission. Fails with the cause after [timeout] at most.
+     */
+    public suspend fun ready(timeout: Duration): Unit = request("Client.ready").duration(timeout).await { }
+
+    /** What the client last knew of the cluster, with counts for metrics. It never waits. */
     public fun connectionStatus(): ConnectionStatus = request("Client.connectionStatus").now { ConnectionStatus.read(this) }
 
     /** Whether the client was closed. */

@@ -30,6 +30,7 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
         assertNull(several.get("nothing"))
         val status = several.connectionStatus()
         assertEquals(ConnectionStatus(true, status.since, null, url, 1, 0, status.reconnections, 0), status)
+        several.ready(60.seconds)
         assertEquals(listOf(url), several.syncEndpoints())
         val there = several.at(url).closing()
         assertEquals(listOf(url), there.endpoints)

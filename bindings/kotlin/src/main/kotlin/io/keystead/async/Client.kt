@@ -277,7 +277,13 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     /** Whether the client was closed. */
     public val closed: Boolean get() = client.closed
 
-    /** Whether the cluster is available, with counts for metrics. It never waits. */
+    /**
+     * Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a quorum, but no
+     * permission. Fails with the cause after [timeout] at most.
+     */
+    public fun ready(timeout: Duration): CompletableFuture<Void?> = done { client.ready(timeout.toKotlinDuration()) }
+
+    /** What the client last knew of the cluster, with counts for metrics. It never waits. */
     public fun connectionStatus(): ConnectionStatus = client.connectionStatus()
 
     /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */

@@ -200,7 +200,13 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public fun withOptions(deadline: Duration?, requiresLeader: Boolean? = null): Client =
         Client(client.withOptions(deadline?.toKotlinDuration(), requiresLeader))
 
-    /** Whether the cluster is available, with counts for metrics. It never waits. */
+    /**
+     * Checks that the cluster serves this client now, for a readiness probe: one authenticated request that needs a quorum, but no
+     * permission. Fails with the cause after [timeout] at most.
+     */
+    public fun ready(timeout: Duration): Unit = reading { client.ready(timeout.toKotlinDuration()) }
+
+    /** What the client last knew of the cluster, with counts for metrics. It never waits. */
     public fun connectionStatus(): ConnectionStatus = client.connectionStatus()
 
     /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */

@@ -1,13 +1,10 @@
 package io.keystead.spring;
 
-import io.keystead.ErrorKind;
 import io.keystead.KeysteadException;
 import io.keystead.blocking.Client;
 import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
-import java.util.Optional;
-import java.util.concurrent.CompletionException;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.context.annotation.Bean;
@@ -28,25 +25,15 @@ class HealthConfiguration {
 
     private record Output(String status, Map<String, Object> details) {}
 
-    /** A read needs a quorum, and the cluster checks the permission for it afterwards. */
     private static Output ask(Client client) {
         var details = new LinkedHashMap<String, Object>();
         details.put("endpoints", client.async().getEndpoints());
         try {
-            client.withOptions(DEADLINE).get("health");
+            client.ready(DEADLINE);
         } catch (KeysteadException failure) {
-            var problem = failure.getKind() == ErrorKind.PERMISSION_DENIED ? missingUser(client) : Optional.of(failure);
-            problem.ifPresent(cause -> details.put("error", cause.getMessage()));
+            details.put("error", failure.getMessage());
         }
         return new Output(details.containsKey("error") ? "DOWN" : "UP", details);
-    }
-
-    /** A read is denied to a deleted user as to any other. Only a call that needs the role root distinguishes the two. */
-    private static Optional<Throwable> missingUser(Client client) {
-        var failure = client.withOptions(DEADLINE).async().getAuth().status().handle((status, error) -> error).join();
-        var cause = failure instanceof CompletionException ? failure.getCause() : failure;
-        boolean exists = cause instanceof KeysteadException refusal && refusal.getKind() == ErrorKind.PERMISSION_DENIED;
-        return exists ? Optional.empty() : Optional.ofNullable(cause);
     }
 
     /** Spring Boot's own condition for this has moved, too. */
