@@ -40,7 +40,7 @@ _C: Imports = {
     "keystead_facade": "Alarm Compact Permission",
     "keystead_facade::arguments": "batch_size natural",
     "crate::arguments": "duration flag ks_bytes ks_keys optional_text required_path text texts ttl",
-    "crate::call": "ks_call prepare prepare_read",
+    "crate::call": "ks_call prepare prepare_loss prepare_read",
     "crate::client": "ks_client",
     "crate::lock": "ks_guard",
     "crate": "handles",
@@ -148,6 +148,9 @@ def _c(methods: list[Method], code: str) -> str:
 def _c_function(method: Method) -> str:
     parameters, body = _parameters(method, "c.parameters"), f"Ok({_call(method, 'c.value')})"
     prepare = "prepare_read" if method.is_read_only else "prepare"
+    if method.name == "lost":
+        owner = _call(method, "c.value").removesuffix(".lost(None)")
+        prepare, body = "prepare_loss", f"{{ let held = {owner}; Ok((held.lost(None), move || held.state())) }}"
     unsafe = safety = ""
     if re.search(r"\*const|ks_bytes|ks_keys", parameters):
         unsafe, body = "unsafe ", f"unsafe {{ {body} }}"

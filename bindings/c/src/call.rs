@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use keystead_facade as facade;
 use keystead_facade::mutex::Mutex;
-use keystead_facade::{Bytes, Completions, Error, Guard, Op, Outcome, Result};
+use keystead_facade::{
+    Bytes, Completions, Error, ErrorKind, Guard, Loss, Op, Outcome, Result, SessionState,
+};
 
 use crate::backlog::{self, STALL_SECS};
 use crate::callbacks::{self, Callback, Lane, ks_callback};
@@ -131,13 +133,7 @@ trait Prepared: Send {
 
 impl<T: Output> Prepared for facade::Call<T> {
     fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void> {
-        let op = Op::default();
-        delivery.started(op.clone());
-        let done = (*self).wait_unless_cancelled(limit, op);
-        // The call may have ended in the moment in which it was cancelled.
-        delivery.settled(settle(done));
-        let delivered = delivery.deliver(|settle| settle());
-        delivered.unwrap_or_else(|| Err(Error::interrupted()))
+        deliver(delivery, |op| (*self).wait_unless_cancelled(limit, op))
     }
 
     fn start(self: Box<Self>, settled: Box<dyn FnOnce(Settle) + Send>) -> Result<Op> {
@@ -155,6 +151,50 @@ impl<T: Output> Prepared for facade::Call<T> {
             Completed { running, token }
         })
     }
+}
+
+/// A wait for a loss. After a pause of the process, its time limit may pass before the I/O thread reports the loss.
+struct LossWait<F> {
+    call: Box<facade::Call<Loss>>,
+    state: F,
+}
+
+impl<F: Fn() -> SessionState + Send> Prepared for LossWait<F> {
+    fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void> {
+        deliver(delivery, |op| {
+            match self.call.wait_unless_cancelled(limit, op) {
+                Err(error) if error.kind == ErrorKind::DeadlineExceeded => {
+                    (self.state)().loss().ok_or(error)
+                }
+                done => done,
+            }
+        })
+    }
+
+    fn start(self: Box<Self>, settled: Box<dyn FnOnce(Settle) + Send>) -> Result<Op> {
+        Prepared::start(self.call, settled)
+    }
+
+    fn submit(
+        self: Box<Self>,
+        completions: &Arc<Completions<Completed>>,
+        running: Running,
+        token: u64,
+    ) -> Result<Op> {
+        Prepared::submit(self.call, completions, running, token)
+    }
+}
+
+fn deliver<T: Output>(
+    delivery: &Delivery,
+    wait: impl FnOnce(Op) -> Result<T>,
+) -> Result<*mut c_void> {
+    let op = Op::default();
+    delivery.started(op.clone());
+    // The call may have ended in the moment in which it was cancelled.
+    delivery.settled(settle(wait(op)));
+    let delivered = delivery.deliver(|settle| settle());
+    delivered.unwrap_or_else(|| Err(Error::interrupted()))
 }
 
 fn settle<T: Output>(result: Result<T>) -> Settle {
@@ -179,6 +219,22 @@ pub(crate) fn prepare_read<T: Output>(
     )
 }
 
+/// Like [`prepare`], for a call that waits for a loss, together with a function that returns the current state.
+pub(crate) fn prepare_loss<F: Fn() -> SessionState + Send + 'static>(
+    call: impl FnOnce() -> Result<(facade::Call<Loss>, F)>,
+) -> *mut ks_call {
+    match caught(call) {
+        Ok((call, state)) => add(
+            LossWait {
+                call: Box::new(call),
+                state,
+            },
+            Effect::Reads,
+        ),
+        Err(error) => add(facade::Call::<Loss>::failed(error), Effect::Reads),
+    }
+}
+
 /// Like [`prepare`], for a call that takes a lock.
 pub(crate) fn prepare_demand<T: Output>(
     call: impl FnOnce() -> Result<(facade::Call<T>, Demand)>,
@@ -189,7 +245,7 @@ pub(crate) fn prepare_demand<T: Output>(
     }
 }
 
-fn add<T: Output>(call: facade::Call<T>, effect: Effect) -> *mut ks_call {
+fn add(call: impl Prepared + 'static, effect: Effect) -> *mut ks_call {
     handles::add(Call(Arc::new(Shared {
         prepared: Mutex::new(Some(Box::new(call))),
         delivery: Delivery::default(),

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{JobState, Result, StartJob, Tick, arguments};
 
 use crate::arguments::{Options, duration, flag, ks_bytes, ms, optional_text, options, time};
-use crate::call::{ks_call, prepare, prepare_read};
+use crate::call::{ks_call, prepare, prepare_loss, prepare_read};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
 use crate::memory::Arena;
@@ -313,7 +313,10 @@ pub unsafe extern "C" fn ks_job_finish(
 /// `ks_loss`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_job_run_lost(run: *mut ks_job_run) -> *mut ks_call {
-    prepare_read(|| Ok(handles::get(run)?.lost(None)))
+    prepare_loss(|| {
+        let held = handles::get(run)?;
+        Ok((held.lost(None), move || held.state()))
+    })
 }
 
 /// Lists the jobs whose names begin with `prefix`, with their last runs. Result: a `ks_jobs`.

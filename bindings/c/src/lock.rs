@@ -6,7 +6,9 @@ use keystead_facade as facade;
 use keystead_facade::{Bytes, Client, Result, Session, arguments};
 
 use crate::arguments::{NO_LEASE, Options, flag, ks_bytes, options, time};
-use crate::call::{Demand, in_background, ks_call, prepare, prepare_demand, prepare_read};
+use crate::call::{
+    Demand, in_background, ks_call, prepare, prepare_demand, prepare_loss, prepare_read,
+};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -417,7 +419,10 @@ pub extern "C" fn ks_unlock(guard: *mut ks_guard) -> *mut ks_call {
 /// Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_lost(guard: *mut ks_guard) -> *mut ks_call {
-    prepare_read(|| Ok(handles::get(guard)?.lost(None)))
+    prepare_loss(|| {
+        let held = handles::get(guard)?;
+        Ok((held.lost(None), move || held.state()))
+    })
 }
 
 /// Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.

@@ -4,7 +4,7 @@ use keystead_facade as facade;
 use keystead_facade::{ErrorKind, Loss, Result, SessionState};
 
 use crate::arguments::{NO_LEASE, ks_bytes, ms};
-use crate::call::{in_background, ks_call, prepare, prepare_read};
+use crate::call::{in_background, ks_call, prepare, prepare_loss};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
 use crate::records::returns_handle;
@@ -124,7 +124,10 @@ pub extern "C" fn ks_session_open(client: *mut ks_client, ttl_ms: i64) -> *mut k
 /// Waits until the session is lost. Result: an `int64_t` with a `ks_loss`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_session_lost(session: *mut ks_session) -> *mut ks_call {
-    prepare_read(|| Ok(handles::get(session)?.lost(None)))
+    prepare_loss(|| {
+        let held = handles::get(session)?;
+        Ok((held.lost(None), move || held.state()))
+    })
 }
 
 /// Writes a key that is deleted when the session ends. Result: a `ks_put_result`.

@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import queue
+import time
 
 import pytest
 from servers import until
@@ -167,6 +168,48 @@ def test_a_candidate_leads_again_after_a_loss(other, caplog):
         assert failed.term < lost.term < terms.get(timeout=LIMIT).term
     assert terms.get_nowait() is True, "it resigns only when the function has returned"
     assert not candidate.leads and election.leader() is None
+
+
+def test_a_candidate_is_stopped_without_waiting(other):
+    steps, may_return, election = queue.SimpleQueue(), queue.SimpleQueue(), other.election("e")
+
+    def work(leadership, stop):
+        steps.put(stop.is_set())
+        steps.put(stop.wait(LIMIT))
+        may_return.get(timeout=LIMIT)
+
+    with election.lead("me", work) as candidate:
+        assert steps.get(timeout=LIMIT) is False
+        candidate.stop()
+        assert steps.get(timeout=LIMIT) is True and candidate.leads
+        may_return.put(None)
+        until(lambda: election.leader() is None, "resignation")
+
+
+def test_the_stop_signal_does_not_depend_on_the_report_of_the_loss(other, monkeypatch):
+    monkeypatch.setattr(keystead.Leadership, "on_lost", lambda *_: None)
+    seen = queue.SimpleQueue()
+
+    def work(leadership, stop):
+        other.delete(leadership.key)
+        leadership.lost(LIMIT)
+        seen.put((stop.wait(0), stop.is_set()))
+
+    with other.election("e").lead("me", work):
+        assert seen.get(timeout=LIMIT) == (True, True)
+
+
+async def test_a_body_takes_no_step_after_a_loss_while_its_loop_stood_still(other):
+    def pause():
+        other.delete(guard.key)
+        time.sleep(0.5)
+        until(lambda: not guard.held, "loss")
+
+    with pytest.raises(keystead.LockLost):
+        async with other.aio.lock("x") as guard:
+            asyncio.get_running_loop().call_soon(pause)
+            await asyncio.sleep(0.4)
+            pytest.fail("the body went on")
 
 
 async def test_an_async_candidate_is_cancelled_and_leads_again(other):

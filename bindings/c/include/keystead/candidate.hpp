@@ -181,12 +181,16 @@ public:
         return is_forked() ? std::nullopt : read([this] { return shared_->error; });
     }
 
+    /// Signals the function to stop, without waiting. The candidate leaves the election when it has returned.
+    void stop() const {
+        if (!is_forked()) shared_->change([this] { shared_->closed = true; });
+    }
+
     /// Signals the function to stop, waits until it has returned, and leaves the election. The function itself may
     /// call this, which does not wait.
     void close() const {
-        if (is_forked()) return;
-        shared_->change([this] { shared_->closed = true; });
-        if (!thread_->is_current()) shared_->wait([this] { return !shared_->active; });
+        stop();
+        if (!is_forked() && !thread_->is_current()) shared_->wait([this] { return !shared_->active; });
     }
 
 private:

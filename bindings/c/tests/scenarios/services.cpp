@@ -92,6 +92,11 @@ SCENARIO(a_candidate_leads_again_after_a_loss) {
     candidate.close();
     expect(!candidate.leads() && !candidate.active() && !other.election("e").leader());
 
+    const Candidate stopped = client.election("e").lead("me", work);
+    until([&] { return terms == 3; });
+    stopped.stop();
+    until([&] { return !stopped.active(); });
+
     const Candidate refused = client.election("").lead("me", work, {}, [&](const std::exception&) { ++errors; });
     until([&] { return !refused.active(); });
     expect(errors == 2 && refused.error()->kind() == ErrorKind::InvalidArgument);

@@ -1,33 +1,50 @@
 """The body of an `async with`: cancels it when its lock or session is lost, and warns if it leaves a thread behind."""
 
 import traceback
+from collections.abc import Callable
+from typing import Any
 
 from ._modes import OnLoop
 
 # The modules of `asyncio.to_thread` and of Django's `sync_to_async`.
 _START_THREADS = {"asyncio.threads", "asgiref.sync"}
+# Shorter than any pause that costs a healthy session its lease.
+_CHECK_SECS = 0.5
 
 
 class CancelledOnLoss:
     """Runs during the body of an `async with` and cancels the body when its lock or session is lost."""
 
-    __slots__ = ("_body", "_given_up", "_lost", "_requests", "_watcher")
+    __slots__ = ("_body", "_given_up", "_lost", "_native", "_requests", "_timer", "_watcher")
 
-    def __init__(self, lost, given_up):
-        """`lost` is the native call that waits for the loss. `given_up` returns true if the body itself released the
+    def __init__(self, native: Any, given_up: Callable[[], bool]) -> None:
+        """`native` is the guard, the session or the job's run. `given_up` returns true if the body itself released the
         lock or closed the session.
         """
         import asyncio
 
         self._lost = False
-        self._given_up = given_up
+        self._native, self._given_up = native, given_up
         self._body = asyncio.current_task()
         self._requests = self._body.cancelling()
-        self._watcher = asyncio.ensure_future(self._watch(lost))
+        self._watcher = asyncio.ensure_future(self._watch(native.lost(None)))
+        self._timer = self._body.get_loop().call_later(_CHECK_SECS, self._check)
 
     async def _watch(self, lost):
         await OnLoop._run(lost)
-        if not self._given_up():
+        self._cancel()
+
+    def _check(self) -> None:
+        """After a pause, the loop runs all due timers before the tasks that they wake. So this one cancels the body
+        before its next step, whereas `_watch` needs several rounds of the loop.
+        """
+        if self._native.state[0] == "lost":
+            self._cancel()
+        elif not self._watcher.done():
+            self._timer = self._body.get_loop().call_later(_CHECK_SECS, self._check)
+
+    def _cancel(self) -> None:
+        if not self._lost and not self._given_up():
             self._lost = True
             self._body.cancel()
 
@@ -38,6 +55,7 @@ class CancelledOnLoss:
         import asyncio
 
         self._watcher.cancel()
+        self._timer.cancel()
         if not self._lost:
             return False
         cancelled_by_others = self._body.uncancel() > self._requests

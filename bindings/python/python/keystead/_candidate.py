@@ -91,6 +91,20 @@ def _as_keystead_error(error: Exception) -> KeysteadError:
     return wrapped
 
 
+class _StopSignal(threading.Event):
+    """Asks the guard too: after a pause of the process, the function may wake before the thread that reports the loss."""
+
+    def __init__(self, leadership: Any) -> None:
+        super().__init__()
+        self._leadership = leadership
+
+    def is_set(self) -> bool:
+        return super().is_set() or not self._leadership.held
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self.is_set() or super().wait(timeout) or self.is_set()
+
+
 class Candidate(CandidateMethods, Blocking):
     __doc__ = CandidateMethods.__doc__
 
@@ -100,14 +114,17 @@ class Candidate(CandidateMethods, Blocking):
         self._forks = _native.forks()
         self._thread = _background.on_thread(_NAME, self._campaign, missed=f"the candidate for {self._what}")
 
+    def stop(self) -> None:
+        """Signals the function to stop, without waiting. The candidate leaves the election when it has returned."""
+        if self._forks == _native.forks():
+            self._closed.set()
+            self._stop.set()
+            self._calls.interrupt()
+
     def close(self) -> None:
         """Stops the function, waits until it has returned, and leaves the election. Closing it again does nothing."""
-        if self._forks != _native.forks():
-            return
-        self._closed.set()
-        self._stop.set()
-        self._calls.interrupt()
-        if self._thread is not threading.current_thread():
+        self.stop()
+        if self._forks == _native.forks() and self._thread is not threading.current_thread():
             self._thread.join()
 
     def _campaign(self) -> None:
@@ -117,8 +134,8 @@ class Candidate(CandidateMethods, Blocking):
             self._closed.wait(self._pause_secs)
 
     def _lead(self, leadership: Any) -> None:
-        # `close` writes `_closed` and then reads `_stop`, so one of the two threads sees what the other wrote.
-        stop = self._stop = threading.Event()
+        # `stop` writes `_closed` and then reads `_stop`, so one of the two threads sees what the other wrote.
+        stop = self._stop = _StopSignal(leadership)
         if not self._closed.is_set():
             leadership.on_lost(lambda _: stop.set())
             with self._term(leadership):
@@ -140,14 +157,18 @@ class AsyncCandidate(CandidateMethods, OnLoop):
         self._closed = False
         self._task = _background.in_task(_NAME, self._campaign)
 
+    def stop(self) -> None:
+        """Cancels the function, without waiting. The candidate leaves the election when it has ended."""
+        if not self._closed:
+            self._closed = True
+            self._task.cancel()
+
     @awaited
     async def close(self) -> None:
         """Cancels the function, waits until it has ended, and leaves the election. Closing it again does nothing."""
         import asyncio
 
-        if not self._closed:
-            self._closed = True
-            self._task.cancel()
+        self.stop()
         if self._task is not asyncio.current_task():
             await asyncio.wait([self._task])
 

@@ -6,6 +6,12 @@ from typing import Any, Self
 
 from ._errors import KeysteadError
 
+class _StopSignal:
+    """Asks the guard too: after a pause of the process, the function may wake before the thread that reports the loss."""
+    def __init__(self, leadership: Any) -> None: ...
+    def is_set(self) -> bool: ...
+    def wait(self, timeout: float | None = None) -> bool: ...
+
 class Candidate:
     """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
     program keeps no reference to it. As a context manager it is closed at the end of the block.
@@ -22,6 +28,8 @@ class Candidate:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
         candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
         """
+    def stop(self) -> None:
+        """Signals the function to stop, without waiting. The candidate leaves the election when it has returned."""
     def close(self) -> None:
         """Stops the function, waits until it has returned, and leaves the election. Closing it again does nothing."""
     def __enter__(self) -> Self: ...
@@ -45,6 +53,8 @@ class AsyncCandidate:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
         candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
         """
+    def stop(self) -> None:
+        """Cancels the function, without waiting. The candidate leaves the election when it has ended."""
     async def close(self) -> None:
         """Cancels the function, waits until it has ended, and leaves the election. Closing it again does nothing."""
     async def __aenter__(self) -> Self: ...

@@ -247,7 +247,7 @@ class _AsyncGuard(GuardMethods, OnLoop):
     async def __aenter__(self) -> Self:
         try:
             self._begin_block(Site())
-            self._body = CancelledOnLoss(self._native.lost(None), self._is_given_up)
+            self._body = CancelledOnLoss(self._native, self._is_given_up)
         except BaseException:
             self._release_in_background()
             raise

@@ -276,7 +276,7 @@ class AsyncJob(JobMethods, OnLoop):
             run._tick = run._native and run._native.tick
             self._blocks.begin(site, run)
             if run._native is not None:
-                run._body = CancelledOnLoss(run._native.lost(None), lambda: run._native is None)
+                run._body = CancelledOnLoss(run._native, lambda: run._native is None)
         except BaseException as error:
             self._discard(site, run, error)
             raise

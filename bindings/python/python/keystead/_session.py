@@ -127,7 +127,7 @@ class AsyncSession(SessionMethods, OnLoop):
         self._body = None
 
     async def __aenter__(self) -> Self:
-        self._body = CancelledOnLoss(self._native.lost(None), lambda: self._closed)
+        self._body = CancelledOnLoss(self._native, lambda: self._closed)
         return self
 
     async def __aexit__(

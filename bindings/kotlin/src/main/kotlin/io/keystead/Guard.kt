@@ -4,19 +4,16 @@ import io.keystead.internal.Calls
 import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Holders
-import io.keystead.internal.LossSignals
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
+import io.keystead.internal.cancelledOnLoss
 import io.keystead.internal.now
 import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
-import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.NonCancellable
-import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.job
-import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
 import java.lang.ref.Reference
 import kotlin.time.Duration.Companion.seconds
@@ -165,7 +162,8 @@ internal suspend fun <G : Guard, T> holding(
     body: suspend CoroutineScope.(G) -> T,
 ): T {
     val result = try {
-        cancelledOnLoss("the lock", { guard.lost().takeUnless { guard.released } }) {
+        val current = { (guard.state as? SessionState.Lost)?.cause.takeUnless { guard.released } }
+        cancelledOnLoss("the lock", current, { guard.lost().takeUnless { guard.released } }) {
             guard.block = coroutineContext.job
             body(guard)
         }
@@ -177,13 +175,3 @@ internal suspend fun <G : Guard, T> holding(
     withContext(NonCancellable) { guard.unlock() }
     return result
 }
-
-/** Runs [body]. If [lost] returns a cause meanwhile, cancels it, waits for its end and throws [LockLostException]. */
-internal suspend fun <T> cancelledOnLoss(what: String, lost: suspend () -> Loss?, body: suspend CoroutineScope.() -> T): T =
-    coroutineScope {
-        // Not on the caller's dispatcher, whose threads may all be blocked, even by the body.
-        val watching = launch(LossSignals, CoroutineStart.UNDISPATCHED) {
-            lost()?.let { throw LockLostException("$what was lost: ${it.name.lowercase()}") }
-        }
-        coroutineScope(body).also { watching.cancel() }
-    }

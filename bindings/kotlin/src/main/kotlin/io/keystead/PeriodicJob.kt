@@ -5,6 +5,7 @@ import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
+import io.keystead.internal.cancelledOnLoss
 import io.keystead.internal.now
 import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
@@ -87,8 +88,9 @@ public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : 
     public var output: String = ""
 
     /** Whether this process still has the run to itself, according to the local clock. */
-    public val held: Boolean
-        get() = !handle.isClosed && Request("JobRun.state").long(handle.number).now { SessionState.read(this) } !is SessionState.Lost
+    public val held: Boolean get() = !handle.isClosed && loss() == null
+
+    private fun loss() = (Request("JobRun.state").long(handle.number).now { SessionState.read(this) } as? SessionState.Lost)?.cause
 
     /** Waits until the run is lost or has ended, and returns why. After a loss another process may start the job, so stop its work. */
     public suspend fun lost(): Loss =
@@ -110,7 +112,7 @@ public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : 
 
     /** Runs [body], which a loss cancels, and records how it ended. */
     internal suspend fun <T> record(body: suspend CoroutineScope.(JobRun) -> T): T = recordResult {
-        cancelledOnLoss("the run", { runCatching { lost() }.getOrNull().takeUnless { ending } }) { body(this@JobRun) }
+        cancelledOnLoss("the run", { loss().takeUnless { ending } }, { runCatching { lost() }.getOrNull().takeUnless { ending } }) { body(this@JobRun) }
     }
 
     /** Runs [body] and records how it ended. */

@@ -52,6 +52,20 @@ class CandidacyTest {
     }
 
     @Test
+    void a_candidate_is_stopped_without_waiting(Client client) throws Exception {
+        var mayReturn = new CompletableFuture<Void>();
+        try (var candidacy = client.election("e").keepLeading("a", leadership -> {
+            events.add("a leads");
+            mayReturn.join();
+        })) {
+            assertEquals("a leads", events.take());
+            candidacy.stop();
+            mayReturn.complete(null);
+            assertFalse(candidacy.getActive());
+        }
+    }
+
+    @Test
     void the_next_leader_starts_after_a_cancelled_one_has_stopped(Client client, Server server) throws Exception {
         var first = client.async().election("e").keepLeading("a", untilInterrupted("a"));
         assertEquals("a leads", events.take());

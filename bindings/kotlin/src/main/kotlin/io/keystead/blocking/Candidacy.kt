@@ -25,12 +25,15 @@ public class Candidacy internal constructor(election: io.keystead.Election, valu
     /** Whether it still leads or campaigns. False after it or its client was closed, and after a failure that the log names. */
     public val active: Boolean get() = job.isActive
 
+    /** Interrupts the task, without waiting. The candidate resigns when it has returned. */
+    public fun stop(): Unit = job.cancel()
+
     /**
      * Interrupts the task, waits until it has returned, and resigns. An interrupt ends that wait. The task itself may close its candidacy,
      * which does not wait.
      */
     override fun close() {
-        job.cancel()
+        stop()
         if (term?.thread !== Thread.currentThread() && !Thread.currentThread().isInterrupted) blocking { job.join() }
     }
 
