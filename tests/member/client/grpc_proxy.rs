@@ -141,3 +141,19 @@ async fn a_lock_that_is_too_large_for_the_proxy_is_not_requested_again() {
         (Kind::TooLarge, Outcome::Unknown)
     );
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_proxy_without_members_is_not_ready() {
+    let Some(server) = Server::start(Etcd, &[], &[]).await else {
+        return;
+    };
+    let (_proxy, client) = Proxy::start(&server, None, &[]);
+    client
+        .ready_within(super::TIMEOUT)
+        .await
+        .expect("its member runs");
+    drop(server);
+    let ready = client.ready_within(Duration::from_millis(500)).await;
+    ready.expect_err("its member is gone");
+}

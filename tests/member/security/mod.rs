@@ -9,5 +9,6 @@ mod damaged_secrets;
 mod file_modes;
 mod members;
 mod methods;
+mod profiles;
 mod secrets;
 mod standbys;
