@@ -4,6 +4,7 @@ use keystead_proto::etcdserverpb::ResponseHeader;
 
 /// The header of a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Header {
     /// The id of the cluster.
     pub cluster_id: u64,

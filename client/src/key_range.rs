@@ -13,6 +13,7 @@ const NO_END: Bytes = Bytes::from_static(&[0]);
 /// assert_eq!(KeyRange::prefix(""), KeyRange::all());
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[expect(clippy::exhaustive_structs)]
 pub struct KeyRange {
     /// The first key.
     pub key: Bytes,

@@ -264,6 +264,8 @@
 //! arrived. Copy values that you keep for long.
 
 #![warn(missing_debug_implementations)]
+// An exhaustive struct can never get a field. Those that expect this lint were released that way.
+#![warn(clippy::exhaustive_structs)]
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[macro_use]

@@ -33,6 +33,7 @@ use crate::text_file;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
+#[expect(clippy::exhaustive_structs)]
 pub struct ConnectOptions {
     /// The endpoints: `https://host:port`, `http://host:port`, `host:port` (http), `:port` (on this
     /// host) or `unix:///path`. `srv://domain` stands for the DNS SRV records
@@ -232,6 +233,7 @@ fn is_true(word: &str) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
+#[expect(clippy::exhaustive_structs)]
 pub struct Tls {
     /// The certificate authorities for server certificates; `None` for those of the system.
     pub ca: Option<PathBuf>,
@@ -248,6 +250,7 @@ pub struct Tls {
 #[derive(Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(deny_unknown_fields))]
+#[expect(clippy::exhaustive_structs)]
 pub struct Identity {
     /// The PEM file with the certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
@@ -286,6 +289,7 @@ debug_fields!(Pem, |it| has_ca: it.ca.is_some(), has_identity: it.identity.is_so
 #[derive(Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(deny_unknown_fields))]
+#[expect(clippy::exhaustive_structs)]
 pub struct Credentials {
     /// The user.
     pub user: String,
@@ -315,6 +319,7 @@ impl fmt::Debug for Credentials {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
+#[expect(clippy::exhaustive_structs)]
 pub struct CallOptions {
     /// The time limit for a call, including retries and waits. The default of ten seconds exceeds
     /// etcd's own limit of seven seconds, so that etcd's error arrives first.

@@ -15,6 +15,7 @@ pub(crate) const MAX_UNIX_SECS: u64 = 253_402_300_799;
 ///
 /// It is stored as JSON: `{"host":"web-1","program":"report","pid":4711,"since":1766605233}`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Process {
     /// The name of its host.
     pub host: String,

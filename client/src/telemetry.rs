@@ -48,6 +48,7 @@ pub trait Telemetry: Send + Sync + 'static {
 
 /// A unary call that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Call<'a> {
     /// The gRPC path, such as `/etcdserverpb.KV/Put`.
     pub rpc: &'a str,
@@ -63,6 +64,7 @@ pub struct Call<'a> {
 
 /// An attempt that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Attempt<'a> {
     /// The gRPC path.
     pub rpc: &'a str,
@@ -78,6 +80,7 @@ pub struct Attempt<'a> {
 
 /// How a call or an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Failed {
     /// The kind of the error.
     pub kind: Kind,
@@ -87,6 +90,7 @@ pub struct Failed {
 
 /// A change of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct ConnectionChange<'a> {
     /// The endpoint.
     pub endpoint: &'a str,
@@ -112,6 +116,7 @@ pub enum ConnectionEvent {
 
 /// A change of the shared watch stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct WatchChange<'a> {
     /// The kind of change.
     pub event: WatchEvent,
@@ -134,6 +139,7 @@ pub enum WatchEvent {
 
 /// A session whose state has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct SessionChange {
     /// The lease of the session.
     pub lease: i64,

@@ -27,6 +27,7 @@ pub enum Access {
 
 /// A permission of a role.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Permission {
     /// The kind of access.
     pub access: Access,
@@ -36,6 +37,7 @@ pub struct Permission {
 
 /// A role and its permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Role {
     /// The response header.
     pub header: Header,
@@ -45,6 +47,7 @@ pub struct Role {
 
 /// The names of all roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Roles {
     /// The response header.
     pub header: Header,

@@ -9,6 +9,7 @@ use crate::header::Header;
 
 /// Whether authentication is enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct AuthStatus {
     /// The response header.
     pub header: Header,

@@ -13,6 +13,7 @@ use crate::header::Header;
 
 /// A user and its roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct User {
     /// The response header.
     pub header: Header,
@@ -22,6 +23,7 @@ pub struct User {
 
 /// The names of all users.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Users {
     /// The response header.
     pub header: Header,

@@ -50,6 +50,7 @@ const LOAD_AFTER_FORK: Duration = Duration::from_millis(500);
 
 /// Which keys to cache, and the size limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct CacheOptions {
     /// The keys to cache.
     pub keys: KeyRange,
@@ -110,6 +111,7 @@ struct Inner {
 
 /// Keys of a cache, all at one revision.
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct CacheView {
     /// The revision of the keys.
     pub revision: i64,

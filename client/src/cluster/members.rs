@@ -13,6 +13,7 @@ use crate::options::CallOptions;
 
 /// A member of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Member {
     /// The member's id.
     pub id: u64,
@@ -28,6 +29,7 @@ pub struct Member {
 
 /// The members of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Members {
     /// The response header.
     pub header: Header,
@@ -37,6 +39,7 @@ pub struct Members {
 
 /// The response to [`Client::add_member`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct AddedMember {
     /// The response header.
     pub header: Header,

@@ -47,6 +47,7 @@ pub(super) struct Record {
 
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_structs)]
 pub struct JobResult {
     /// The exit code of the application; 0 for success.
     pub exit_code: i32,

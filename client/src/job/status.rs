@@ -14,6 +14,7 @@ use crate::process::{MAX_UNIX_SECS, Process};
 
 /// A job and its last run.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct JobStatus {
     /// The name of the job.
     pub name: Bytes,

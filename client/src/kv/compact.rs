@@ -9,6 +9,7 @@ use crate::header::Header;
 
 /// The options for a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Compact {
     /// Reads and watches of revisions below this one fail afterwards.
     pub revision: i64,

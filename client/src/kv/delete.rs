@@ -13,6 +13,7 @@ use crate::namespace::Namespace;
 
 /// Which keys to delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Delete {
     /// The keys to delete.
     pub keys: KeyRange,
@@ -22,6 +23,7 @@ pub struct Delete {
 
 /// The response to a [`Delete`].
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct DeleteResult {
     /// The response header. Its revision is that of the deletion, or the current one if nothing was
     /// deleted.

@@ -12,6 +12,7 @@ use crate::namespace::Namespace;
 
 /// The key to write, and the options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Put {
     /// The key, which must not be empty.
     pub key: Bytes,
@@ -29,6 +30,7 @@ pub struct Put {
 
 /// The response to a [`Put`].
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct PutResult {
     /// The response header with the revision of the write.
     pub header: Header,

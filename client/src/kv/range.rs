@@ -23,6 +23,7 @@ use crate::options::CallOptions;
 /// };
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Range {
     /// The keys to read.
     pub keys: KeyRange,
@@ -52,6 +53,7 @@ pub struct Range {
 
 /// A sort order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Sort {
     /// The field to sort by.
     pub by: SortBy,
@@ -85,6 +87,7 @@ pub enum Order {
 
 /// The response to a [`Range`].
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct RangeResult {
     /// The response header.
     pub header: Header,

@@ -21,6 +21,7 @@ const DEFAULT_PAGE_KEYS: i64 = 500;
 
 /// Which keys to scan, and the options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Scan {
     /// The keys, which are returned in order.
     pub keys: KeyRange,

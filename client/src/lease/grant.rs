@@ -12,6 +12,7 @@ use crate::ttl::{ttl_duration, ttl_secs};
 
 /// The options for a new lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Grant {
     /// How long the lease lasts without a keepalive. It is rounded up to whole seconds, and the
     /// server may raise it to its minimum.
@@ -22,6 +23,7 @@ pub struct Grant {
 
 /// The response to a [`Grant`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Granted {
     /// The response header.
     pub header: Header,

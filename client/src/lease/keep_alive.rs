@@ -14,6 +14,7 @@ use crate::ttl::ttl_duration;
 
 /// The response to a keepalive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct KeptAlive {
     /// The response header.
     pub header: Header,

@@ -9,6 +9,7 @@ use crate::header::Header;
 
 /// All leases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Leases {
     /// The response header.
     pub header: Header,

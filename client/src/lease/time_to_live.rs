@@ -13,6 +13,7 @@ use crate::ttl::ttl_duration;
 
 /// The state of a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct TimeToLive {
     /// The response header.
     pub header: Header,

@@ -15,6 +15,7 @@ use crate::process::Process;
 /// A lock that is held, with its queue. It may also be a semaphore, a reader-writer lock or an
 /// election.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct LockQueue {
     /// The name of the lock.
     pub name: Bytes,
@@ -30,6 +31,7 @@ pub struct LockQueue {
 
 /// A client that holds a lock or waits for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct LockClient {
     /// Its process. `None` for users of Go's packages and for candidates of an election, whose keys
     /// have no room for it.

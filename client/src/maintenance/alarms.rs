@@ -20,6 +20,7 @@ pub enum AlarmKind {
 
 /// An alarm of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Alarm {
     /// The member that raised it.
     pub member_id: u64,
@@ -29,6 +30,7 @@ pub struct Alarm {
 
 /// The response to both operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Alarms {
     /// The response header.
     pub header: Header,

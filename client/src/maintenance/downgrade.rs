@@ -22,6 +22,7 @@ pub enum DowngradeStep<'a> {
 
 /// The response to a step of a downgrade.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct ClusterVersion {
     /// The response header.
     pub header: Header,

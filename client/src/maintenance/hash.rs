@@ -10,6 +10,7 @@ use crate::header::Header;
 
 /// The hash of a member's keys and their history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Hash {
     /// The response header.
     pub header: Header,

@@ -27,6 +27,7 @@ const SYNC_BYTES: usize = 2 << 20;
 
 /// The progress of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct SnapshotProgress {
     /// The bytes received so far.
     pub received_bytes: u64,
@@ -36,6 +37,7 @@ pub struct SnapshotProgress {
 
 /// A snapshot that was saved to a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct SavedSnapshot {
     /// The file's size, including the digest.
     pub size_bytes: u64,

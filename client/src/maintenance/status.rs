@@ -10,6 +10,7 @@ use crate::header::Header;
 
 /// The status of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Status {
     /// The response header.
     pub header: Header,
@@ -41,6 +42,7 @@ pub struct Status {
 
 /// The downgrade of a cluster to an older version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Downgrade {
     /// A downgrade is in progress.
     pub enabled: bool,

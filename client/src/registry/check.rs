@@ -28,6 +28,7 @@ const PANICKED: &str = "the check panicked";
 /// };
 /// ```
 #[derive(Clone, Debug)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Check {
     /// The function to run.
     pub probe: Probe,

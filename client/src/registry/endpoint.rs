@@ -17,6 +17,7 @@ use crate::error::{Error, Result};
 /// };
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Endpoint {
     /// The address, in any form that the service's clients understand.
     pub address: String,

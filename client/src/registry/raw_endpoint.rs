@@ -7,6 +7,7 @@ use crate::error::{Error, Result};
 /// An [`Endpoint`] with its metadata as JSON text. Unlike a `serde_json::Value`, the text keeps the
 /// order of fields and numbers of any size.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct RawEndpoint {
     /// The address, in any form that the service's clients understand.
     pub address: String,

@@ -27,6 +27,7 @@ const CLIENT_CLOSED: &str = "the client was closed";
 
 /// What to register, and the options.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Register {
     /// The name of the service, which is the target of Go's resolver.
     pub service: Bytes,

@@ -24,6 +24,7 @@ use crate::mutex::Mutex;
 
 /// Which service to follow, and how to choose among its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Resolve {
     /// The name of the service.
     pub service: Bytes,

@@ -6,6 +6,7 @@ use std::{fmt, io};
 
 /// How to start a member.
 #[derive(Clone)]
+#[expect(clippy::exhaustive_structs)]
 pub struct ServerOptions {
     /// The data directory, which is kept afterwards. By default a temporary one, which is deleted
     /// at the end.

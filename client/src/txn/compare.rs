@@ -13,6 +13,7 @@ use crate::namespace::Namespace;
 /// let unchanged = Compare::mod_revision("config", Relation::Equal, 7);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Compare {
     /// The key, or a range in which every key must fulfil the condition.
     pub keys: KeyRange,

@@ -30,6 +30,7 @@ use compare::Compare;
 ///     .otherwise([Op::Range(Range::new(KeyRange::key("owner")))]);
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Txn {
     /// The conditions. An empty list always holds.
     pub when: Vec<Compare>,
@@ -54,6 +55,7 @@ pub enum Op {
 
 /// The response to a [`Txn`].
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct TxnResult {
     /// The response header. The headers of the results contain only a revision.
     pub header: Header,

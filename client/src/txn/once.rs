@@ -55,6 +55,7 @@ debug_fields!(Once, |it| client: it.client);
 
 /// The response to a [`Once`].
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct OnceResult {
     /// The response header. Its revision is that of the transaction, even if the original response
     /// was lost.

@@ -15,6 +15,7 @@ use crate::txn::{Op, OpResult, Txn};
 
 /// A change to a key, and the state that it requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Swap {
     /// The key.
     pub key: Bytes,
@@ -57,6 +58,7 @@ pub enum Change {
 
 /// The response to a [`Swap`].
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Swapped {
     /// The response header. If the swap succeeded, its revision is that of the change.
     pub header: Header,

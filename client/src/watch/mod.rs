@@ -44,6 +44,7 @@ const MAX_KEY_BYTES: usize = 1 << 20;
 /// };
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Watch {
     /// The keys to watch.
     pub keys: KeyRange,

@@ -81,6 +81,7 @@ pub enum ResetCause {
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Event {
     /// Whether the key was written or deleted.
     pub kind: EventKind,
@@ -158,6 +159,7 @@ impl Notice {
 
 /// How far a watch is behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_structs)]
 pub struct Lag {
     /// All changes up to this revision have been delivered; 0 while that is unknown.
     pub revision: i64,
