@@ -88,9 +88,11 @@ impl Channel {
             times_silence: false,
             ..self.clone()
         };
-        channel
+        let result = channel
             .exchange(Exchange::probe(timeout), &mut |_| Ok(()))
-            .await
+            .await;
+        self.record_probe(&result);
+        result
     }
 
     /// Returns the state, and checks it in the background unless other requests do.
@@ -136,6 +138,10 @@ impl Channel {
         let result = self
             .await_response(probe, deadline, &mut |_| Ok(()), &mut Attempt::default())
             .await;
+        self.record_probe(&result);
+    }
+
+    fn record_probe(&self, result: &Result<()>) {
         // The balancer also sees the end of an outage that it reports, without another check.
         if result.is_ok() || !self.balancer.is_in_outage() {
             self.status_check.record(result.as_ref().err());
