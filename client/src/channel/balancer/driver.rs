@@ -97,7 +97,10 @@ impl Balancer {
                 state.connections[&id].is_spare.store(true, Relaxed);
                 let probe = (self.prober)(self.clone(), state.connections[&id].clone());
                 let report = async move { tell(&this, Event::Probed(id, probe.await)) };
-                (Some(id), self.spawn(report))
+                (
+                    Some(id),
+                    self.spawn(async move { timeout(PATIENCE, report).await }),
+                )
             }
             Action::ReportTimeout(address, cause) => return overdue.push((address, cause)),
             Action::Close(id) => {

@@ -70,7 +70,15 @@ impl Policy {
         if self.is_connected() || !(needs_live_connection || self.needs(Need::Renewal)) {
             return;
         }
-        self.episode.began.get_or_insert(self.now);
+        // Time in which nothing has waited does not add to the backoff.
+        if self
+            .episode
+            .searched
+            .replace(self.now)
+            .is_none_or(|it| self.now > it + PATIENCE)
+        {
+            self.episode.began = Some(self.now);
+        }
 
         for open in self
             .open
@@ -263,7 +271,15 @@ impl Policy {
     pub(super) fn connected(&mut self, id: Id) -> Option<()> {
         let Dial { address, .. } = self.dials.extract_if(.., |it| it.id == id).next()?;
         self.endpoints.connected(&address);
-        if self.open.len() == MAX_CONNECTIONS {
+        // It replaces one that refuses, unless that may be the spare of a session.
+        let is_replaced = |it: &Open| {
+            it.address == address
+                && matches!(it.state, State::Suspect(fault) if fault != Fault::Silent)
+                && (it.member.is_none() || self.session_pace().is_none())
+        };
+        if let Some(index) = self.open.iter().position(is_replaced) {
+            self.close(index);
+        } else if self.open.len() == MAX_CONNECTIONS {
             let oldest =
                 (self.is_connected().into()..MAX_CONNECTIONS).min_by_key(|it| self.open[*it].id);
             self.close(oldest?);
@@ -295,6 +311,10 @@ impl Policy {
         self.endpoints
             .update(&self.open[index].address, |it| it.is_wrong_cluster = true);
         self.episode.trial_end = None;
+        self.shorten_redial_pause();
+    }
+
+    pub(super) fn shorten_redial_pause(&mut self) {
         if self.dials.is_empty() {
             self.episode.redial_from = self.episode.redial_from.min(Some(self.after_backoff()));
         }

@@ -86,6 +86,8 @@ pub(super) enum State {
 struct Episode {
     /// `None` until something needs a connection.
     began: Option<Instant>,
+    /// When something last waited for one.
+    searched: Option<Instant>,
     /// The connection that has closed last.
     left: Option<(Address, Closure)>,
     /// Until then, the open connections get their chance, and nothing is dialled.
@@ -289,7 +291,6 @@ impl Policy {
             self.begin_episode();
             self.upkeep.postpone(self.now);
         }
-        self.episode.began.get_or_insert(self.now);
 
         // A connection that may lead to the same member is no alternative.
         for other in 1..self.open.len() {
@@ -319,6 +320,9 @@ impl Policy {
             }
             self.episode.left = Some((closed.address.clone(), closure));
             self.fail_over();
+        }
+        if self.open.is_empty() {
+            self.shorten_redial_pause();
         }
         self.endpoints.update(&closed.address, |it| {
             it.has_accepted &= closure != Closure::Broken;

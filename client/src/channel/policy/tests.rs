@@ -201,6 +201,40 @@ fn behind_a_load_balancer_refusing_connections_are_replaced_at_the_pace_of_the_b
 }
 
 #[test]
+fn a_long_outage_does_not_delay_the_dial_after_a_restart() {
+    for closure in [Closure::Idle, Closure::Broken, Closure::Retired] {
+        let mut script = Script::holder(1, |_| Some(0));
+        script.lose_leader_for(secs(60));
+        while let Some((id, _)) = script.policy.active() {
+            script.tell(Event::Closed(id, closure));
+        }
+        script.tell(Event::Began(Need::Call));
+        script.pass(TTL / 20);
+        assert!(script.policy.is_connected(), "{closure:?}");
+    }
+}
+
+#[test]
+fn idle_time_does_not_add_to_the_backoff() {
+    let mut script = Script::new(1, |_| Some(0));
+    for _ in 0..3 {
+        assert!(script.lose_leader_for(secs(2)) >= 3);
+        assert_eq!(script.policy.open.len(), 1);
+        script.pass(secs(60));
+    }
+}
+
+#[test]
+fn a_spare_outlasts_one_refused_probe() {
+    let mut script = Script::holder(3, own_member);
+    script.member_at = |_| None;
+    for open in [2, 1] {
+        script.pass(secs(48));
+        assert_eq!(script.policy.open.len(), open);
+    }
+}
+
+#[test]
 fn every_endpoint_is_tried_before_any_is_tried_again_and_standbys_last() {
     let mut script = Script::new(6, |_| None);
     for standby in [0, 2, 4].map(address) {

@@ -276,6 +276,11 @@ impl Policy {
                 self.settle();
                 return Some(());
             }
+            // An election may be the cause, so a spare is closed only at its second refusal.
+            (Probe::Failed, _) if open.member.is_some() && self.upkeep.spare.attempts <= 1 => {
+                self.upkeep.spare.due = Some(self.now + random(PROBE_SECS));
+                return Some(());
+            }
             (Probe::OnlyMember, _) => self.upkeep.spare.attempts = MAX_ATTEMPTS,
             (Probe::WrongCluster, _) => self.met_wrong_cluster(index),
             (Probe::Serves(_) | Probe::Failed, _) => {}
