@@ -29,7 +29,7 @@ use crate::leading::leadership::{Leader, Leadership};
 use crate::member_state::MemberState;
 use crate::peers::{ConnectionError, Peers};
 use crate::proposing::priority::Priority;
-use crate::proposing::queue::{Batch, EntryDraft, InFlight, ProposalQueue, oldest};
+use crate::proposing::queue::{Batch, EntryDraft, InFlight, ProposalQueue, newest, oldest};
 use crate::raft_handle::Raft;
 use crate::types::encoding;
 use crate::types::type_config::{Callback, Proposal, TypeConfig};
@@ -78,7 +78,7 @@ pub(crate) struct Proposer {
 
 /// An entry or a forwarded message.
 struct Proposed {
-    /// When its oldest request was queued.
+    /// When its time limit began.
     since: Instant,
     bytes: u64,
     replies: Weak<Replies>,
@@ -238,7 +238,9 @@ impl Proposer {
     fn forward(&mut self, leader: u64, term: u64, batches: Vec<Batch>) {
         let replies = Replies::to(batches.iter().map(Batch::waiters).collect());
         let bytes = batches.iter().map(Batch::bytes).sum();
-        self.note_proposed(oldest(&batches), bytes, &replies);
+        // After a partition, the oldest request is about to time out, and the others with it.
+        let latest = oldest(&batches) + 2 * self.peers.shared.timing.election;
+        self.note_proposed(newest(&batches).min(latest), bytes, &replies);
 
         // The batch is registered before it is sent, because this member may apply its entry before
         // the leader responds.

@@ -383,6 +383,12 @@ impl Queued {
     }
 }
 
+/// When the newest of these batches was queued.
+pub(super) fn newest(batches: &[Batch]) -> Instant {
+    let times = batches.iter().map(|batch| batch.since);
+    times.max().unwrap_or_else(Instant::now)
+}
+
 /// Takes as many requests from the front as fit into one entry.
 fn first_entry(batches: &mut VecDeque<Batch>) -> Vec<Batch> {
     let mut taken: Vec<Batch> = Vec::new();
