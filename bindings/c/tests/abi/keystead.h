@@ -235,6 +235,16 @@ typedef struct ks_texts {
   const char *const *texts;
   size_t len;
 } ks_texts;
+typedef struct ks_connection_status {
+  bool connected;
+  int64_t since;
+  const char *cause;
+  const char *endpoint;
+  uint64_t calls;
+  uint64_t failures;
+  uint64_t reconnections;
+  uint64_t lost_sessions;
+} ks_connection_status;
 typedef struct ks_lock_options {
   size_t size;
   int64_t timeout_ms;
@@ -656,6 +666,7 @@ ks_call *ks_connect(const char *endpoints, const ks_connect_options *options);
 ks_client *ks_namespace(ks_client *client, ks_bytes prefix, ks_error **error);
 ks_client *ks_with_options(ks_client *client, const ks_call_options *options, ks_error **error);
 ks_texts *ks_endpoints(ks_client *client, ks_error **error);
+ks_connection_status *ks_client_status(ks_client *client, ks_error **error);
 bool ks_is_closed(ks_client *client);
 bool ks_set_threads(int64_t threads, ks_error **error);
 const char *ks_version(void);
