@@ -1,114 +1,81 @@
-"""Prepares the testbed's members for faults: each gets a disk of its own, a readiness probe and a relay for its peers."""
+"""A process of Keystead or etcd, which starts from a configuration file."""
 
-import base64
 import json
 import os
-import socket
-import ssl
+import re
+import signal
+import subprocess
 import time
-from functools import partial
+import urllib.request
+from collections.abc import Mapping
 from http.client import HTTPException
-from typing import Any
-from urllib.parse import urlsplit
-from urllib.request import urlopen
+from pathlib import Path
 
-import testbed
 from scope import Scope
+from testbed import free_port, until
 
-# The disks are small, so that they fill quickly.
-DISK_FLAGS = ["--shards=1", "--wal-segment-bytes=1048576", "--unflushed-limit-bytes=2097152", "--flush-bytes=1048576"]
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+BUILT, RESULTS = Path(os.environ.get("KEYSTEAD_BUILT") or TARGET / "debug"), TARGET / "stock-clients"
+KEYSTEAD = Path(os.environ.get("KEYSTEAD_BIN") or BUILT / "keystead").absolute()
+WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def issue_certificates(scope: Scope) -> None:
-    """Writes a CA, and one certificate for all members and clients."""
-    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-    ca = "-subj /CN=ca -keyout ca.key -out ca.crt -addext keyUsage=keyCertSign"
-    leaf = "-subj /O=tests -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE"
-    scope.run(*f"{new} {ca}".split())
-    scope.run(*f"{new} {leaf} -addext subjectAltName=DNS:localhost,IP:127.0.0.1".split())
+def oracle(program: str) -> Path:
+    return _built_by("KEYSTEAD_ORACLE", "tests/oracle/build") / program
+
+
+def last_release() -> Path:
+    return _built_by("KEYSTEAD_EARLIER_BIN", "tests/member/upgrade/build-earlier")
+
+
+def _built_by(variable: str, script: str) -> Path:
+    return Path(os.environ.get(variable) or subprocess.check_output([ROOT / script], text=True).strip()).absolute()
 
 
 class Member:
-    def __init__(self, scope: Scope, process: testbed.Member, scheme: str) -> None:
-        self._scope, self.process, self.is_ready = scope, process, False
-        self.last_ready = 0.0
-        self.url = process.endpoint.replace("http", scheme)
-        self.peer_listener, self._metrics = (f"http://127.0.0.1:{testbed.free_port()}" for _ in range(2))
-        self.disk = scope.directory / process.name
-        self.disk.mkdir()
-        scope.run("mount", "-t", "tmpfs", "-o", "size=200m", "tmpfs", self.disk)
-        scope.callback(scope.run, "umount", "--lazy", self.disk)
-        scope.enter_context(process)
+    """It has consecutive ports for clients, peers, health checks, and peers that come through a relay."""
 
-        ca, cert, key = (scope.directory / name for name in ("ca.crt", "tls.crt", "tls.key"))
-        self._tls = ssl.create_default_context(cafile=ca)
-        self._tls.load_cert_chain(cert, key)
-        self.credentials = [f"cacert={ca}", f"cert={cert}", f"key={key}"] if scheme == "https" else []
-        if self.credentials:
-            process.flags += [
-                f"--trusted-ca-file={ca}",
-                f"--cert-file={cert}",
-                f"--key-file={key}",
-                "--client-cert-auth",
-            ]
-        process.flags += [
-            f"--data-dir={self.disk}/data",
-            f"--listen-client-urls={self.url}",
-            f"--advertise-client-urls={self.url}",
-            f"--listen-peer-urls={self.peer_listener}",
-            f"--listen-metrics-urls={self._metrics}",
-        ]
+    def __init__(self, scope: Scope, file: Path, binary: Path, scheme: str) -> None:
+        self._scope, self.file, self.name, self.binary, self.port = scope, file, file.parent.name, binary, free_port(4)
+        self.address, self.disk = f"127.0.0.1:{self.port}", scope.directory / self.name
+        self.url, self.peer_url, self.relayed_url = (f"{scheme}://127.0.0.1:{self.port + it}" for it in (0, 1, 3))
+        self.is_ready, self.last_ready = False, 0.0
+
+    def configure(self, settings: Mapping[str, object]) -> None:
+        """Appends to its file, in which the last value of a key applies."""
+        self.file.parent.mkdir(parents=True, exist_ok=True)
+        with self.file.open("a") as file:
+            file.writelines(f"{key}: {json.dumps(value)}\n" for key, value in settings.items())
+
+    def start(self) -> None:
+        command = [str(self.binary)] if self.binary.name == "etcd" else [str(self.binary), "serve"]
+        self.process = self._scope.spawn(self.name, *command, f"--config-file={self.file}", cwd=self.file.parent)
+
+    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
+        self.process.send_signal(how)
+        self.process.wait(120)
+
+    def wait_until_healthy(self) -> None:
+        until(lambda: self.process.poll() is not None or self.is_healthy(), f"{self.name}'s health", pause_secs=0.2)
+        assert self.process.poll() is None, (self._scope.logs / f"{self.name}.log").read_text()
+
+    def is_healthy(self) -> bool:
+        return bool(self._get("health"))
 
     def probe(self, timeout_secs: float) -> None:
+        self.is_ready = bool(self._get("readyz", timeout_secs))
+        self.last_ready = time.time() if self.is_ready else self.last_ready
+
+    def leads(self) -> bool:
+        return "\netcd_server_is_leader 1" in self._get("metrics")
+
+    def id(self) -> int:
+        return int(until(lambda: re.search(r'server_id="(\w+)"', self._get("metrics")), f"{self.name}'s id")[1], 16)
+
+    def _get(self, path: str, timeout_secs: float = 5) -> str:
         try:
-            with urlopen(f"{self._metrics}/readyz", timeout=timeout_secs):
-                self.is_ready, self.last_ready = True, time.time()
-        except OSError:
-            self.is_ready = False
-
-    def post(self, method: str, **fields: object) -> Any:
-        """Calls the JSON gateway."""
-        body = json.dumps(fields, default=lambda raw: base64.b64encode(raw).decode()).encode()
-        try:
-            with urlopen(f"{self.url}/v3/{method}", body, timeout=10, context=self._tls) as response:
-                return json.load(response)
-        except HTTPException as error:
-            raise OSError(method) from error
-
-    def command(self, words: str) -> None:
-        """Repeats a command of `keystead` until it succeeds."""
-
-        def succeeds() -> bool:
-            options = [f"--{it}" for it in (f"endpoints={self.url}", *self.credentials)]
-            self._scope.run(os.environ["KEYSTEAD_BIN"], *options, *words.split())
-            return True
-
-        testbed.until(succeeds, words, ignoring=OSError, pause_secs=1)
-
-    def identify(self) -> None:
-        """Waits until it knows a leader, and sets `id` and `leads`."""
-
-        def knows_leader() -> bool:
-            status = self.post("maintenance/status")
-            self.id, leader = int(status["header"]["member_id"]), int(status.get("leader", 0))
-            self.leads = leader == self.id
-            return leader != 0
-
-        testbed.until(knows_leader, f"a leader of {self.process.name}", ignoring=OSError, pause_secs=0.3)
-
-
-def start(scope: Scope, name: str, scheme: str, flags: list[str], *, etcd: bool = False) -> list[Member]:
-    """Starts three members, which reach each other only after `connect`."""
-    cluster = testbed.Cluster([f"{name}-{n}" for n in (1, 2, 3)], etcd=etcd, flags=[] if etcd else DISK_FLAGS + flags)
-    members = [Member(scope, process, scheme) for process in cluster.members]
-    cluster.start(wait=False)
-    return members
-
-
-def connect(scope: Scope, members: list[Member]) -> testbed.Network:
-    advertised, listening = [it.process.peer_url for it in members], [it.peer_listener for it in members]
-    for url in advertised:
-        # A closed network releases its ports in the background.
-        bind = partial(socket.create_server, ("127.0.0.1", urlsplit(url).port))
-        testbed.until(bind, f"{url} to be free", ignoring=OSError).close()
-    return scope.enter_context(testbed.Network(advertised, listening, [it.process.pid for it in members]))
+            with WITHOUT_PROXY.open(f"http://127.0.0.1:{self.port + 2}/{path}", timeout=timeout_secs) as response:
+                return str(response.read().decode())
+        except (OSError, HTTPException):
+            return ""

@@ -5,7 +5,6 @@ import select
 import socket
 from collections.abc import Callable
 from threading import Thread
-from urllib.parse import urlsplit
 
 from members import Member
 from scope import Scope
@@ -23,7 +22,7 @@ def _forward(client: socket.socket, choose: Callable[[], Member | None]) -> None
     with client, socket.socket() as server, contextlib.suppress(OSError):
         if not (member := choose()):
             return
-        server.connect(("127.0.0.1", urlsplit(member.url).port))
+        server.connect(("127.0.0.1", member.port))
         other = {client: server, server: client}
         for side in other:
             side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

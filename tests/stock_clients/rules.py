@@ -1,110 +1,91 @@
-"""What each client may expect, and the cells in which it cannot."""
+"""What Keystead promises its clients, whatever etcd does."""
 
-import math
 import re
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
 
-from clients import PROXY_DELAY_SECS, Cell
+from clients import COMMON, DEADLINE_SECS, PROXY_DELAY_SECS, TTL_SECS, Client
+from faults import Demoted, Partitioned
+from scenarios import STREAM_PATIENCE_SECS
+from trial import LATE_SECS, Trial
 
 # To one member in a run. The GOAWAYs cause about 8, and gRPC's backoff after a kill about 5.
 MAX_CONNECTIONS = 25
+# A client that reconnects before the proxy has noticed stays until the next GOAWAY.
+GRACE_SECS = 3
+PROBES_SECS = 10
 
 
-@dataclass
-class Timeline:
-    deadline_secs: float
-    kills: list[float]
-    # All clients work. Nothing earlier is checked.
-    began: float = 0
-    # The state has ended.
-    left: float = 0
-    # The member that serves again afterwards.
-    returned: int | None = None
-    # The periods from a fault until it was noticed, with the grace. Calls that overlap one may fail.
-    transitions: list[tuple[float, float]] = field(default_factory=list)
-    # When each version of the watched key was written.
-    ticks: dict[int, float] = field(default_factory=dict)
-
-    def with_grace(self, more_secs: float) -> "Timeline":
-        return replace(self, transitions=[(start, end + more_secs) for start, end in self.transitions])
-
-    def is_excused(self, began: float, ended: float) -> bool:
-        return began < self.began or any(began <= end and start <= ended for start, end in self.transitions)
-
-
-def violations(cell: Cell, timeline: Timeline) -> Iterator[tuple[str, str]]:
-    """Yields the name of each broken rule, and the evidence."""
-    if cell.route == "delayed":
-        # gRPC's backoff has grown meanwhile.
-        timeline = timeline.with_grace(1.6 * PROXY_DELAY_SECS)
-
-    calls = cell.select("grant", "put", "get", "failure")
-    ends = [it.at for it in calls[1:] + calls[-1:]]
-    failed = [
-        it for it, end in zip(calls, ends, strict=True) if it.kind == "failure" and not timeline.is_excused(it.at, end)
-    ]
-    if failed:
-        yield (
-            "calls",
-            f"{len(failed)} of {len(calls)} failed, first at {failed[0].at - timeline.began:.1f} s: {failed[0].detail}",
-        )
-
-    for what in ("lease", "watch"):
-        if loss := next((it for it in cell.select("loss") if it.detail.lower().startswith(what)), None):
-            yield what, f"lost at {loss.at - timeline.began:.1f} s: {loss.detail}"
-
-    versions = [int(it.detail) for it in cell.select("event")]
-    if versions != list(range(1, len(versions) + 1)):
-        yield "events", f"missed or repeated: {versions}"
-
-    for version, written in timeline.ticks.items():
-        # A late client starts at the end of the first transition, and takes one call to get its lease.
-        due = max(written, timeline.transitions[0][1] + timeline.deadline_secs) if cell.route == "late" else written
-        due += timeline.deadline_secs
-        if not timeline.is_excused(written, due) and not cell.has_seen(version, due):
-            yield "stale", f"the write at {written - timeline.began:.1f} s was not seen by {due - timeline.began:.1f} s"
-            break
-    if not cell.has_seen(max(timeline.ticks), math.inf):
-        yield "stale", "the last write was never seen"
-
-    if (count := connections(cell, timeline)) > MAX_CONNECTIONS:
-        yield "connections", f"{count} to one member"
-
-    if not cell.works(timeline.left):
-        yield "recovery", "its calls or renewals have stopped"
-    elif not has_recovered(cell, timeline):
-        yield "return", "it does not use the member again"
+def violations(trial: Trial) -> Iterator[str]:
+    for client in trial.clients:
+        versions = [int(it.detail) for it in client.select("event")]
+        if versions and versions != list(range(versions[0], versions[-1] + 1)):
+            yield f"{client} missed or repeated events: {versions}"
+    if not trial.scenario.must_move_clients:
+        return
+    if not any(trial.leaving - TTL_SECS * trial.patience < at < trial.leaving for at in trial.ticks.values()):
+        yield "the healthy members accept no writes"
+    limit = trial.entered + (trial.scenario.fault.notice_secs + PROBES_SECS) * trial.patience
+    if not trial.noticed or trial.noticed > limit:
+        yield "the member has exited, or the probes have not noticed its fault"
+        return
+    for client in trial.clients:
+        dials = Counter(it.detail for it in client.select("connection", since=trial.began))
+        if max(dials.values(), default=0) > MAX_CONNECTIONS:
+            yield f"{client} made too many connections: {dials}"
+        # A partitioned member cannot know of a better one, so by default it keeps its connections, as etcd does.
+        moves_itself = client.library in ("keystead", "patroni") or (client.library == "clientv3" and client.is_direct)
+        is_kept = trial.scenario.fault is Partitioned and trial.scenario.keeps_streams and not moves_itself
+        if client.name in (*COMMON, "keystead") and not is_kept:
+            yield from (f"{client} {it}" for it in _of_move(client, trial, trial.noticed))
 
 
-def connections(cell: Cell, timeline: Timeline) -> int:
-    return max(Counter(it.member for it in cell.select("connection", since=timeline.began)).values(), default=0)
+def _of_move(client: Client, trial: Trial, noticed: float) -> Iterator[str]:
+    """Once the fault is noticed, the client works as if the member did not exist."""
+    fault, deadline_secs = trial.scenario.fault, DEADLINE_SECS * trial.patience
+    transitions = [(0, noticed), *((trial.leaving, trial.left) for at in trial.kills if at >= trial.leaving)]
+    # Behind the delayed proxy, gRPC's backoff has grown meanwhile.
+    grace_secs = GRACE_SECS * trial.patience + (1.6 * PROXY_DELAY_SECS if client.route == "delayed" else 0)
+
+    def is_excused(began: float, ended: float) -> bool:
+        return any(began <= end + grace_secs and start <= ended for start, end in transitions)
+
+    eviction = trial.entered + (STREAM_PATIENCE_SECS + fault.notice_secs) * trial.patience
+    if trial.scenario.keeps_streams and client.library in ("jetcd", "grpcio") and client.is_direct:
+        transitions.append((0, eviction))
+    if failed := [it for it in client.select("failure") if not is_excused(it.at, it.received)]:
+        yield f"had {len(failed)} failed calls, the first at {failed[0].at - trial.began:.1f} s: {failed[0].detail}"
+    if not trial.has_recovered(client):
+        yield "has stopped, or does not use the member again"
+    for loss in client.losses("lease")[:1]:
+        yield f"lost its lease at {loss.at - trial.began:.1f} s: {loss.detail}"
+
+    for end in client.select("interruption") if client.library == "grpcio" else []:
+        if not end.detail.startswith("UNAVAILABLE"):
+            yield f"was not invited to reopen a stream: {end.detail}"
+    if has_dropped_watch(client, trial):
+        return
+    if client.losses("watch") or not client.has_seen(max(trial.ticks)):
+        yield "lost its watch"
+    if trial.scenario.keeps_streams and client.name != "keystead":
+        transitions.append((0, trial.left if fault is Partitioned else eviction))
+        missed = [version for version, written in trial.ticks.items() if written < eviction - deadline_secs]
+        if fault is not Partitioned and not client.has_seen(max(missed), trial.leaving):
+            yield "still watches the member"
+    if issubclass(fault, Demoted) and client.library == "patroni" and client.is_direct:
+        # When one of its threads finds the new cluster, the other retries the old one for `retry_timeout`.
+        grace_secs += 2 * deadline_secs
+    # A late client takes one call to get its lease. Patroni's login can take its `retry_timeout` before that.
+    calls = 3 if (client.library, trial.scenario.deployment) == ("patroni", "secure") else 1
+    watching = trial.entered + LATE_SECS * trial.patience + calls * deadline_secs if client.route == "late" else 0
+    for version, written in trial.ticks.items():
+        due = max(written, watching) + deadline_secs
+        if not is_excused(written, due) and not client.has_seen(version, due):
+            yield f"had not seen the write at {written - trial.began:.1f} s by {due - trial.began:.1f} s"
+            return
 
 
-def has_recovered(cell: Cell, timeline: Timeline) -> bool:
-    must_return = cell.uses_all_members and timeline.returned
-    return cell.works(timeline.left) and (not must_return or timeline.returned in cell.members(timeline.left))
-
-
-def exception(state: str, cell: Cell, rule: str, timeline: Timeline) -> str | None:
-    """Why a cell cannot keep a rule."""
-    is_admitted = state == "partitioned" and cell.library in ("jetcd", "grpcio") and cell.is_direct
-    if is_admitted and rule not in ("events", "connections"):
-        return "without --prefer-failover the member admits Java and C-core clients, for serializable reads"
-
-    if cell.library == "jetcd" and rule in ("watch", "stale") and _kill_has_closed_watch(cell, timeline):
-        return "grpc-java may report a killed member as UNKNOWN, after which jetcd does not reopen its watch"
-
-    if state in ("standby", "demoted") and (cell.library, rule) == ("patroni", "stale") and cell.is_direct:
-        retry_timeout_secs = 2 * timeline.deadline_secs
-        if rule not in dict(violations(cell, timeline.with_grace(retry_timeout_secs))):
-            return (
-                "when one of Patroni's threads finds the new cluster, the other retries the old one for retry_timeout"
-            )
-    return None
-
-
-def _kill_has_closed_watch(cell: Cell, timeline: Timeline) -> bool:
-    closed = [it.at for it in cell.select("interruption") if re.fullmatch("watch: .*: channel closed", it.detail)]
-    return any(0 <= at - kill < 2 for at in closed for kill in timeline.kills)
+def has_dropped_watch(client: Client, trial: Trial) -> bool:
+    """grpc-java may report any killed server as UNKNOWN, after which jetcd does not reopen its watch."""
+    closed = [it.at for it in client.select("interruption") if re.fullmatch("watch: .*: channel closed", it.detail)]
+    return any(0 <= at - kill < 2 for at in closed for kill in trial.kills)

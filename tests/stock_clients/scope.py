@@ -1,6 +1,7 @@
 """The files, processes and threads of one run."""
 
 import contextlib
+import shutil
 import subprocess
 import tempfile
 import threading
@@ -10,34 +11,36 @@ from typing import Any
 
 
 class Scope(contextlib.ExitStack):
-    """Removes all of them at the end of its `with` block. Commands run in its directory."""
+    """Removes all of them at the end of its `with` block, except the logs."""
 
-    def __init__(self) -> None:
+    def __init__(self, logs: Path) -> None:
         super().__init__()
         self.directory = Path(self.enter_context(tempfile.TemporaryDirectory()))
+        self.logs = logs
+        shutil.rmtree(logs, ignore_errors=True)
+        logs.mkdir(parents=True)
 
-    def run(self, *command: str | Path) -> None:
-        ran = subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=120)
-        if ran.returncode:
-            raise OSError(f"{command}: {ran.stdout}{ran.stderr}")
-
-    def spawn(self, *command: str | Path, **options: Any) -> subprocess.Popen[str]:
-        process = subprocess.Popen(["setpriv", "--pdeathsig=KILL", *command], cwd=self.directory, text=True, **options)
+    def spawn(self, log: str, *command: str | Path, **options: Any) -> subprocess.Popen[str]:
+        with (self.logs / f"{log}.log").open("a") as output:
+            options = {"stdout": output, "stderr": output} | options
+            process = subprocess.Popen(["setpriv", "--pdeathsig=KILL", *command], text=True, **options)
         self.callback(process.wait)
         self.callback(process.kill)
         return process
 
-    def repeat(self, pause_secs: float, action: Callable[[], object]) -> Callable[[], None]:
-        """Repeats `action` in a thread, also after an I/O error. Returns a function that stops it."""
+    def repeat(
+        self, pause_secs: float, action: Callable[[], object], ignoring: type[Exception] = OSError
+    ) -> Callable[..., None]:
+        """Repeats `action` in a thread. Returns a function that stops it."""
 
         def loop() -> None:
             while not stopped.wait(pause_secs):
-                with contextlib.suppress(OSError):
+                with contextlib.suppress(ignoring):
                     action()
 
-        def stop() -> None:
+        def stop(*, wait: bool = True) -> None:
             stopped.set()
-            thread.join()
+            thread.join(None if wait else 0)
 
         stopped, thread = threading.Event(), threading.Thread(target=loop)
         thread.start()

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,23 +16,40 @@ import (
 	"go.uber.org/zap"
 )
 
+type application struct {
+	*clientv3.Client
+	name string
+}
+
 func main() {
-	ttlSecs, deadlineSecs := must(strconv.Atoi(os.Args[1])), must(strconv.Atoi(os.Args[2]))
+	seconds := func(index int) time.Duration { return must(time.ParseDuration(os.Args[index] + "s")) }
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		words := strings.Fields(input.Text())
-		config := clientv3.Config{Endpoints: words[1:], Logger: zap.NewNop()}
+		config, profile := clientv3.Config{Endpoints: words[1:], Logger: zap.NewNop()}, "certificate/"
+		// This also limits the first renewal, which comes while all clients start and log in.
+		config.DialTimeout = seconds(1)
+		if strings.Contains(words[0], "password") {
+			profile, config.Username = "password/", "password"
+			config.Password = strings.TrimSpace(string(must(os.ReadFile(profile + "password"))))
+		}
 		if strings.HasPrefix(words[1], "https:") {
-			files := transport.TLSInfo{TrustedCAFile: "ca.crt", CertFile: "tls.crt", KeyFile: "tls.key"}
+			files := transport.TLSInfo{TrustedCAFile: profile + "ca.crt", CertFile: profile + "client.crt", KeyFile: profile + "client.key"}
 			config.TLS = must(files.ClientConfig())
 		}
-		go run(words[0], must(clientv3.New(config)), int64(ttlSecs), time.Duration(deadlineSecs)*time.Second)
+		if client := (application{must(clientv3.New(config)), words[0]}); strings.Contains(client.name, "quiet") {
+			go client.waitQuietly()
+		} else {
+			go client.run(seconds(1), seconds(2), seconds(3))
+		}
 	}
 }
 
-func run(name string, client *clientv3.Client, ttlSecs int64, deadline time.Duration) {
-	report := func(kind string, at time.Time, member uint64, detail any) {
-		fmt.Println(name, kind, at.UnixMilli(), member, detail)
-	}
+func (client application) report(kind string, at time.Time, member uint64, detail any) {
+	fmt.Println(client.name, kind, at.UnixMilli(), member, detail)
+}
+
+func (client application) run(ttl, deadline, interval time.Duration) {
+	key, report := "app/"+client.name, client.report
 	call := func(kind string, send func(context.Context) (uint64, error)) {
 		ctx, cancel := context.WithTimeout(context.Background(), deadline)
 		defer cancel()
@@ -43,13 +59,12 @@ func run(name string, client *clientv3.Client, ttlSecs int64, deadline time.Dura
 		} else {
 			report(kind, began, member, "")
 		}
-		time.Sleep(250 * time.Millisecond)
 	}
 
 	lease := clientv3.NoLease
-	for lease == clientv3.NoLease {
+	for ; lease == clientv3.NoLease; time.Sleep(interval) {
 		call("grant", func(ctx context.Context) (uint64, error) {
-			response, err := client.Grant(ctx, ttlSecs)
+			response, err := client.Grant(ctx, int64(ttl.Seconds()))
 			if err != nil {
 				return 0, err
 			}
@@ -64,7 +79,7 @@ func run(name string, client *clientv3.Client, ttlSecs int64, deadline time.Dura
 		report("loss", time.Now(), 0, "lease")
 	}()
 	go func() {
-		for response := range client.Watch(context.Background(), "/service/db/tick", clientv3.WithRev(1)) {
+		for response := range client.Watch(context.Background(), "/service/db/tick") {
 			for _, event := range response.Events {
 				report("event", time.Now(), response.Header.MemberId, event.Kv.Version)
 			}
@@ -72,16 +87,17 @@ func run(name string, client *clientv3.Client, ttlSecs int64, deadline time.Dura
 		report("loss", time.Now(), 0, "watch")
 	}()
 
-	for {
-		call("put", func(ctx context.Context) (uint64, error) {
-			response, err := client.Put(ctx, name, "", clientv3.WithLease(lease))
+	for ; ; time.Sleep(interval) {
+		go call("put", func(ctx context.Context) (uint64, error) {
+			response, err := client.Put(ctx, key, "", clientv3.WithLease(lease))
 			if err != nil {
 				return 0, err
 			}
 			return response.Header.MemberId, nil
 		})
-		call("get", func(ctx context.Context) (uint64, error) {
-			response, err := client.Get(ctx, name)
+		time.Sleep(interval)
+		go call("get", func(ctx context.Context) (uint64, error) {
+			response, err := client.Get(ctx, key)
 			if err != nil {
 				return 0, err
 			}

@@ -6,28 +6,25 @@ import io.etcd.jetcd.Response;
 import io.etcd.jetcd.lease.LeaseGrantResponse;
 import io.etcd.jetcd.lease.LeaseKeepAliveResponse;
 import io.etcd.jetcd.options.PutOption;
-import io.etcd.jetcd.options.WatchOption;
 import io.etcd.jetcd.support.Observers;
 import java.io.File;
 import java.util.Arrays;
 import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 
 /** Runs jetcd with its default settings. ../clients.py describes the arguments, the input and the output. */
-public record Jetcd(String name, Client client, long ttlSecs, long deadlineSecs) implements Runnable {
+public record Jetcd(String name, Client client, long ttlSecs, long deadlineSecs, long intervalSecs) implements Runnable {
     public static void main(String[] arguments) throws Exception {
         for (var input = new Scanner(System.in); input.hasNextLine(); ) {
             var words = input.nextLine().split(" ");
             var builder = Client.builder().endpoints(Arrays.copyOfRange(words, 1, words.length));
             if (words[1].startsWith("https:")) {
-                builder.authority("localhost").sslContext(tls ->
-                    tls.trustManager(new File("ca.crt")).keyManager(new File("tls.crt"), new File("tls.key")));
+                builder.authority("localhost").sslContext(tls -> tls.trustManager(new File("certificate/ca.crt"))
+                    .keyManager(new File("certificate/client.crt"), new File("certificate/client.key")));
             }
-            long ttlSecs = Long.parseLong(arguments[0]), deadlineSecs = Long.parseLong(arguments[1]);
-            new Thread(new Jetcd(words[0], builder.build(), ttlSecs, deadlineSecs)).start();
+            var secs = Arrays.stream(arguments).mapToLong(Long::parseLong).toArray();
+            new Thread(new Jetcd(words[0], builder.build(), secs[0], secs[1], secs[2])).start();
         }
     }
 
@@ -36,15 +33,15 @@ public record Jetcd(String name, Client client, long ttlSecs, long deadlineSecs)
         try {
             LeaseGrantResponse lease = null;
             while (lease == null) {
-                lease = call("grant", client.getLeaseClient().grant(ttlSecs));
+                lease = call("grant", client.getLeaseClient().grant(ttlSecs)).join();
             }
             openStreams(lease.getID());
-            var key = ByteSequence.from(name, UTF_8);
+            var key = ByteSequence.from("app/" + name, UTF_8);
             var leased = PutOption.builder().withLeaseId(lease.getID()).build();
-            while (true) {
+            for (int round = 0; ; round++) {
                 call("put", client.getKVClient().put(key, ByteSequence.EMPTY, leased));
-                // In a fixed order, round robin could send the bad member only gets, which jetcd repeats.
-                if (Math.random() < 0.5) {
+                // In strict turns, round robin could send the bad member only gets, which jetcd repeats.
+                if (round % 4 != 3) {
                     call("get", client.getKVClient().get(key));
                 }
             }
@@ -62,24 +59,20 @@ public record Jetcd(String name, Client client, long ttlSecs, long deadlineSecs)
             .build());
         client.getWatchClient().watch(
             ByteSequence.from("/service/db/tick", UTF_8),
-            WatchOption.builder().withRevision(1).build(),
             response -> response.getEvents().forEach(it -> report("event", now(), response, it.getKeyValue().getVersion())),
             error -> report("interruption", now(), null, "watch: " + error),
             () -> report("loss", now(), null, "watch"));
     }
 
-    /** Returns null if the call fails. */
-    private <T extends Response> T call(String kind, CompletableFuture<T> sent) throws InterruptedException {
+    /** Returns when the next call is due. The result is null if the call fails. */
+    private <T extends Response> CompletableFuture<T> call(String kind, CompletableFuture<T> sent) throws InterruptedException {
         long began = now();
-        T response = null;
-        try {
-            response = sent.get(deadlineSecs, TimeUnit.SECONDS);
-            report(kind, began, response, "");
-        } catch (ExecutionException | TimeoutException error) {
-            report("failure", began, null, kind + ": " + error);
-        }
-        Thread.sleep(250);
-        return response;
+        var reported = sent.copy().orTimeout(deadlineSecs, TimeUnit.SECONDS).handle((response, error) -> {
+            report(error == null ? kind : "failure", began, response, error == null ? "" : kind + ": " + error);
+            return response;
+        });
+        TimeUnit.SECONDS.sleep(intervalSecs);
+        return reported;
     }
 
     private void report(String kind, long at, Response response, Object detail) {

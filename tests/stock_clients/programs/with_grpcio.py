@@ -1,5 +1,9 @@
-"""Runs grpcio with the balancer in the client's name. It repeats no call, and reopens a stream only after UNAVAILABLE."""
+"""Runs grpcio with the balancer in the client's name. It repeats no call, but reopens its streams.
 
+Like python-etcd3, aetcd and etcd3gw, the client `never_resumes` does not reopen its watch.
+"""
+
+import contextlib
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -8,7 +12,7 @@ from threading import Event, Thread
 from typing import Any
 
 import grpc
-from application import DEADLINE_SECS, TICK, TTL_SECS, Application
+from application import DEADLINE_SECS, INTERVAL_SECS, TICK, TTL_SECS, Application, tls_files
 
 # The values of a protobuf message, by the field numbers in proto/etcd.
 Message = dict[int, list[Any]]
@@ -20,20 +24,21 @@ class Grpcio(Application):
         policy = "round_robin" if "round_robin" in self.name else "pick_first"
         options = [("grpc.lb_policy_name", policy), ("grpc.default_authority", "localhost")]
         if urls[0].startswith("https:"):
-            files = [Path(name).read_bytes() for name in ("ca.crt", "tls.key", "tls.crt")]
-            self.channel = grpc.secure_channel(target, grpc.ssl_channel_credentials(*files), options)
+            ca, cert, private = (Path(name).read_bytes() for name in tls_files("certificate"))
+            self.channel = grpc.secure_channel(target, grpc.ssl_channel_credentials(ca, private, cert), options)
         else:
             self.channel = grpc.insecure_channel(target, options)
 
-        self.lease = self.revision = 0
-        while not self.lease:
-            self.call("grant", self.grant)
+        self.lease = self.next_revision = 0
+        while not self.call("grant", self.grant):
+            time.sleep(INTERVAL_SECS)
         Thread(target=self.stream, args=["Lease/LeaseKeepAlive", self.renewals, self.on_renewal]).start()
         Thread(target=self.stream, args=["Watch/Watch", self.watch, self.on_events]).start()
-        key = field(1, self.name.encode())
-        while True:
-            self.call("put", lambda: member_of(self.unary("KV/Put", key + field(3, self.lease))))
-            self.call("get", lambda: member_of(self.unary("KV/Range", key)))
+        key = field(1, self.key.encode())
+        self.keep_calling(
+            put=lambda: member_of(self.unary("KV/Put", key + field(3, self.lease))),
+            get=lambda: member_of(self.unary("KV/Range", key)),
+        )
 
     def grant(self) -> int:
         response = self.unary("Lease/LeaseGrant", field(1, TTL_SECS))
@@ -46,19 +51,17 @@ class Grpcio(Application):
     def stream(
         self, method: str, requests: Callable[[Event], Iterator[bytes]], on_response: Callable[[Message], None]
     ) -> None:
-        code = grpc.StatusCode.UNAVAILABLE
-        while code == grpc.StatusCode.UNAVAILABLE:
+        while True:
             ended = Event()
             responses = self.channel.stream_stream(f"/etcdserverpb.{method}")(requests(ended))
-            try:
+            with contextlib.suppress(grpc.RpcError):
                 for response in responses:
                     on_response(decode(response))
-            except grpc.RpcError as error:
-                self.report("interruption", f"{method}: {error.details()}")
             ended.set()
-            code = responses.code()
+            self.report("interruption", f"{responses.code().name} {method}: {responses.details()}")
+            if "never_resumes" in self.name and method == "Watch/Watch":
+                return self.report("loss", "watch")
             time.sleep(0.5)
-        self.report("loss", f"{method} with {code}")
 
     def renewals(self, ended: Event) -> Iterator[bytes]:
         while not ended.is_set():
@@ -69,13 +72,13 @@ class Grpcio(Application):
         self.report("renewal" if response[3] else "loss", "lease", member_of(response))
 
     def watch(self, ended: Event) -> Iterator[bytes]:
-        yield field(1, field(1, TICK.encode()) + field(3, self.revision + 1))
+        yield field(1, field(1, TICK.encode()) + field(3, self.next_revision))
         ended.wait()
 
     def on_events(self, response: Message) -> None:
         for event in response[11]:
             key_value = decode(decode(event)[2][0])
-            self.revision, version = key_value[3][0], key_value[4][0]
+            self.next_revision, version = key_value[3][0] + 1, key_value[4][0]
             self.report("event", version, member_of(response))
 
 

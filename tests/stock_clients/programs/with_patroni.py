@@ -1,10 +1,11 @@
 """Runs Patroni's etcd3 client. A replica only renews its lease and reads its cache, so no failed write moves it on."""
 
 import time
+from pathlib import Path
 from threading import Thread
 from typing import Any
 
-from application import DEADLINE_SECS, TICK, TTL_SECS, Application
+from application import DEADLINE_SECS, INTERVAL_SECS, TICK, TTL_SECS, Application, tls_files
 from patroni.dcs.etcd3 import Etcd3
 from patroni.postgresql.mpp import get_mpp
 from patroni.utils import RetryFailedError
@@ -13,10 +14,12 @@ from patroni.utils import RetryFailedError
 class Patroni(Application):
     def run(self, urls: list[str]) -> None:
         protocol, hosts = urls[0].partition("://")[0], [url.partition("://")[2] for url in urls]
-        config = {"scope": "db", "name": self.name, "ttl": TTL_SECS, "retry_timeout": 2 * DEADLINE_SECS}
+        # These are its defaults. It needs a TTL that covers two retries.
+        config = {"scope": "db", "name": self.name, "ttl": 6 * DEADLINE_SECS, "retry_timeout": 2 * DEADLINE_SECS}
         config |= {"protocol": protocol, "hosts": hosts, "use_proxies": len(hosts) == 1}
         if protocol == "https":
-            config |= {"cacert": "ca.crt", "cert": "tls.crt", "key": "tls.key"}
+            config |= zip(["cacert", "cert", "key"], tls_files("password"), strict=True)
+            config |= {"username": "password", "password": Path("password/password").read_text().strip()}
         self.dcs = Etcd3(config, get_mpp({}))
         self.client, self.lease = self.dcs._client, self.dcs._lease
         self.report_reloads()
@@ -25,14 +28,16 @@ class Patroni(Application):
             self.client.set_base_uri(urls[0])
         Thread(target=self.read_cache).start()
 
+        # Patroni makes one call at a time.
         while True:
             next_renewal = time.monotonic() + TTL_SECS / 3
             self.call("renewal", self.renew)
             if "replica" in self.name:
                 time.sleep(max(0, next_renewal - time.monotonic()))
             while time.monotonic() < next_renewal:
-                self.call("put", lambda: member_of(self.dcs.retry(self.client.put, self.name, "", self.lease)))
-                self.call("get", lambda: member_of(self.dcs.retry(self.client.range, self.name)))
+                self.call("put", lambda: member_of(self.dcs.retry(self.client.put, self.key, "", self.lease)))
+                self.call("get", lambda: member_of(self.dcs.retry(self.client.range, self.key)))
+                time.sleep(2 * INTERVAL_SECS)
 
     def report_reloads(self) -> None:
         """Each reload of the cache opens a watch, which takes a connection."""

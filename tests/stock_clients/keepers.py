@@ -1,25 +1,21 @@
-"""The clients of a run: their profiles, `../programs/keeper.rs` and `keystead lock`."""
+"""The lock holders of a run: their profiles, `../holders/programs/keeper.rs` and `keystead lock`."""
 
 import itertools
 import select
-from collections.abc import Iterable
+import time
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from subprocess import PIPE, Popen
-from typing import NamedTuple
 
-from events import World
-from processes import BUILT, KEYSTEAD
+from events import Event, World
+from members import BUILT, KEYSTEAD
 
 KEEPER = BUILT / "keeper"
 DEFAULT_TTL_SECS = 10
 # Enough for the first logins of a thousand users.
 TIMEOUT_SECS = 600
 
-
-class Failure(NamedTuple):
-    profile: str
-    mode: str
-    reason: str
+Command = Sequence[str | Path]
 
 
 def write_profiles(world: World, round_trips_ms: Iterable[int]) -> list[Path]:
@@ -37,30 +33,21 @@ def write_profiles(world: World, round_trips_ms: Iterable[int]) -> list[Path]:
     return profiles
 
 
-class Keeper:
-    """A keeper whose clients are ready."""
-
-    def __init__(self, world: World, *command: str | Path) -> None:
-        self._process = _start(world, *command)
-
-    def failures(self) -> list[Failure]:
-        output, errors = self._process.communicate(timeout=TIMEOUT_SECS)
-        if self._process.returncode:
-            raise RuntimeError(f"the keeper has failed: {errors}")
-        return [Failure(*line.split(" ", 2)) for line in output.splitlines()]
+def lock_command(profile: Path) -> Command:
+    """It gives up earlier than a library, because it must stop its command in time."""
+    return [KEYSTEAD, "--profile", profile, "lock", f"app/{profile.name}", "--", "sh", "-c", "echo ready; exec cat"]
 
 
-class Command:
-    """A running `keystead lock`. It gives up earlier than a library, because it must stop its command in time."""
-
-    def __init__(self, world: World, profile: Path) -> None:
-        self._name = profile.name
-        arguments = ["lock", f"app/{profile.name}", "--", "sh", "-c", "echo ready; exec cat"]
-        self._process = _start(world, KEYSTEAD, "--profile", profile, *arguments)
-
-    def failures(self) -> list[Failure]:
-        _, errors = self._process.communicate(timeout=TIMEOUT_SECS)
-        return [Failure(self._name, "command", errors.strip())] if self._process.returncode else []
+def failures_through(world: World, event: Event, holders: list[Command], ttl_secs: int = DEFAULT_TTL_SECS) -> list[str]:
+    """Returns `PROFILE MODE REASON` for each client that has failed."""
+    processes, failures = [_start(world, *it) for it in holders], []
+    event.happen(world)
+    # A lease that is no longer renewed expires in this time.
+    time.sleep(ttl_secs)
+    for command, process in reversed(list(zip(holders, processes, strict=True))):
+        output, errors = process.communicate(timeout=TIMEOUT_SECS)
+        failures += [f"{command[2]} command {errors.strip()}"] if process.returncode else output.splitlines()
+    return failures
 
 
 def _start(world: World, *command: str | Path) -> Popen[str]:

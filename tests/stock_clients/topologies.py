@@ -5,18 +5,21 @@ import socket
 from pathlib import Path
 
 import testbed
-from deployments import Clusters, Member
+from deployments import Clusters
+from members import Member
 from testbed import until
 
 
 class Topology:
+    """The list of the primary's first members, unless a subclass replaces it."""
+
     def __init__(self, deployment: Clusters) -> None:
         self._deployment, self._scope = deployment, deployment.scope
         # The command that a client must run under.
         self.wrapper: list[str | Path] = []
 
     def endpoints(self, login: str, round_trip_ms: int) -> list[str]:
-        raise NotImplementedError
+        return [self._distant(member.address, round_trip_ms) for member in self._deployment.primary]
 
     def update(self) -> None:
         """Follows a start of a member, or a change of the primary's members. Nothing reports a failed member."""
@@ -28,13 +31,6 @@ class Topology:
 
     def _distant(self, target: str, round_trip_ms: int) -> str:
         return self._relay(target, round_trip_ms).address if round_trip_ms else target
-
-
-class Members(Topology):
-    """The list of the primary's first members."""
-
-    def endpoints(self, login: str, round_trip_ms: int) -> list[str]:
-        return [self._distant(member.address, round_trip_ms) for member in self._deployment.primary]
 
 
 class Sites(Topology):
@@ -153,9 +149,9 @@ class Proxy(Topology):
 
     def _listens(self) -> bool:
         if self._process.poll() is not None:
-            raise RuntimeError((self._scope.directory / "haproxy.log").read_text())
+            raise RuntimeError((self._scope.logs / "haproxy.log").read_text())
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", max(self._ports.values()))) == 0
 
 
-TOPOLOGIES = {"members": Members, "service": Service, "name": Name, "proxy": Proxy, "sites": Sites}
+TOPOLOGIES = {"members": Topology, "service": Service, "name": Name, "proxy": Proxy, "sites": Sites}
