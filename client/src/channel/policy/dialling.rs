@@ -4,6 +4,7 @@
 //! handshake at a time. A load balancer may have two: the older one waits for a member that is busy,
 //! and the newer one is replaced until it gets past a member that is dead.
 
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -80,18 +81,26 @@ impl Policy {
             self.episode.began = Some(self.now);
         }
 
-        for open in self
-            .open
-            .iter_mut()
-            .filter(|it| needs_live_connection && !it.is_pinged)
-        {
-            if matches!(open.state, State::Spare | State::Suspect(Fault::Silent)) {
-                open.is_pinged = true;
-                self.actions.push(Action::Ping(open.id));
-            }
+        let has_majority = self.has_majority();
+        if needs_live_connection || has_majority {
+            self.ping();
         }
+        // If most members cannot serve, no other one can. Only if all of them are silent may the
+        // cause lie with the connections.
+        let responds =
+            |it: &Open| matches!(it.state, State::Suspect(Fault::NoLeader | Fault::Failed));
+        let lacks_quorum = has_majority && self.open.iter().any(responds);
+        let patience_end = self
+            .episode
+            .began
+            .filter(|_| lacks_quorum)
+            .map(|it| it + PATIENCE / 2);
 
-        let trial_end = self.episode.trial_end.filter(|_| !self.open.is_empty());
+        let trial_end = self
+            .episode
+            .trial_end
+            .filter(|_| !self.open.is_empty())
+            .max(patience_end);
         while self.is_due(self.turn_end())
             && self.is_due(trial_end)
             && self.is_listed()
@@ -99,6 +108,32 @@ impl Policy {
             && self.is_due(earliest)
         {
             self.dial(address);
+        }
+    }
+
+    /// Whether a client with sessions has suspect connections to most of the listed members.
+    pub(super) fn has_majority(&self) -> bool {
+        let suspects = self
+            .open
+            .iter()
+            .filter(|it| matches!(it.state, State::Suspect(fault) if fault != Fault::WrongCluster));
+        let members = HashSet::<_>::from_iter(suspects.filter_map(|it| Some(it.member?.id)));
+        self.session_pace().is_some()
+            && !self.endpoints.may_be_load_balancers()
+            && 2 * members.len() > self.endpoints.names().count()
+    }
+
+    fn ping(&mut self) {
+        let pong_due = self
+            .session_pace()
+            .filter(|_| self.has_majority())
+            .map(|it| self.now + it);
+        for open in self.open.iter_mut().filter(|it| !it.is_pinged) {
+            if matches!(open.state, State::Spare | State::Suspect(Fault::Silent)) {
+                open.is_pinged = true;
+                self.actions.push(Action::Ping(open.id));
+                self.episode.trial_end = self.episode.trial_end.max(pong_due);
+            }
         }
     }
 
@@ -111,8 +146,10 @@ impl Policy {
         let turn = match (dial.stage, self.session_pace()) {
             (Stage::LookingUp | Stage::Connecting, _) => HEDGE_DELAY,
             _ if self.is_only_moving() || failpoint!(WaitForSlowDial) => PATIENCE,
-            (_, Some(pace)) => (delay / 2).max(pace).max(HEDGE_DELAY).min(timeout),
-            (_, None) => timeout,
+            (_, Some(pace)) if self.endpoints.may_be_load_balancers() => {
+                (delay / 2).max(pace).max(HEDGE_DELAY).min(timeout)
+            }
+            _ => timeout,
         };
         Some(dial.began + turn)
     }
@@ -300,7 +337,13 @@ impl Policy {
         }
 
         self.activate(self.open.len() - 1, State::Ready);
-        self.episode.trial_end = Some(self.now + ATTEMPTS.after_failing_for(self.episode_age()));
+        self.episode.trial_end = Some(
+            self.now
+                + match self.session_pace() {
+                    Some(_) if !self.endpoints.may_be_load_balancers() => self.trial(),
+                    _ => ATTEMPTS.after_failing_for(self.episode_age()),
+                },
+        );
         // An idle standby connects sooner than a busy primary, whose handshake must not start again.
         self.cancel_dials(|_| !is_standby);
         Some(())

@@ -164,6 +164,8 @@ impl Policy {
             Need::Renewal if is_silent && self.endpoints.may_be_load_balancers() => Duration::ZERO,
             Need::Renewal if is_silent => self.trial(),
             Need::Renewal => self.backoff().after_failing_for(self.episode_age()),
+            // Quick retries would take the CPU that the election and the renewals need.
+            _ if self.has_majority() => self.trial() / 2,
             _ => ATTEMPTS
                 .shared_by(self.open.len())
                 .after_failing_for(self.episode_age()),

@@ -186,9 +186,10 @@ fn a_silent_connection_to_the_only_reachable_member_gets_another_at_once() {
 }
 
 #[test]
-fn a_missing_leader_costs_one_handshake_for_each_member() {
+fn only_a_lasting_loss_of_the_leader_costs_a_handshake_with_the_third_member() {
     let mut script = Script::holder(3, own_member);
-    assert_eq!(script.lose_leader_for(secs(13)), 1);
+    assert_eq!(script.lose_leader_for(secs(6)), 0);
+    assert_eq!(script.lose_leader_for(secs(7)), 1);
     assert_eq!(script.policy.open.len(), 3);
 }
 
