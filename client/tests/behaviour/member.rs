@@ -152,6 +152,10 @@ pub async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) 
 }
 
 async fn follow_script(mut rpc: Rpc, shared: Arc<Shared>) -> Option<()> {
+    // Whether the client checks a connection depends on how long a test takes.
+    if rpc.method == "Check" || rpc.headers.contains_key("keystead-spare") {
+        return rpc.end((tonic::Code::Unimplemented, "it is not part of the script"));
+    }
     let stream = {
         let mut streams = shared.streams.lock();
         *streams += 1;
