@@ -165,9 +165,8 @@ impl Balancer {
         }
     }
 
-    /// Returns the active connection, or waits for one without a time limit. The first attempt of a
-    /// call does not wait because of a refusal: the member may serve this one, such as a
-    /// serializable read.
+    /// Returns the active connection, or waits for one without a time limit. It does not wait
+    /// because of a `tolerated` fault.
     ///
     /// # Errors
     /// [`Failure::Closed`]: the client was closed. [`Failure::Unreachable`]: every endpoint refused
@@ -175,12 +174,10 @@ impl Balancer {
     pub(super) async fn connection(
         self: &Arc<Self>,
         need: Need,
-        is_first_attempt: bool,
+        tolerated: &[Fault],
     ) -> Result<Arc<Connection>, Failure> {
         let choose = |policy: &Policy, has_paused| match policy.active()? {
-            (id, State::Suspect(Fault::NoLeader | Fault::WrongCluster)) if is_first_attempt => {
-                Some(id)
-            }
+            (id, State::Suspect(fault)) if tolerated.contains(&fault) => Some(id),
             _ => policy.choose(need, has_paused),
         };
         self.wait_for(need, choose, Self::finds_no_server).await

@@ -29,7 +29,7 @@ impl Balancer {
     ) -> Result<StreamSlot, Failure> {
         loop {
             let changed = self.changed.notified();
-            let active = self.connection(need, false).await?;
+            let active = self.connection(need, &[]).await?;
             let share = match need {
                 Need::Renewal => active.max_streams().saturating_sub(1),
                 _ => active.max_streams() / 2,

@@ -67,11 +67,16 @@ impl Channel {
                 false => Need::Call,
             };
         loop {
-            let is_first = last.number == 0;
+            // A member that cannot serve other calls may serve this one, above all a local read.
+            let tolerated: &[Fault] = match (last.number, effect, head.requires_leader) {
+                (0, Effect::Read, false) => &[Fault::NoLeader, Fault::WrongCluster, Fault::Failed],
+                (0, ..) => &[Fault::NoLeader, Fault::WrongCluster],
+                _ => &[],
+            };
             let second = self.balancer.second_connection(self.is_for_waiting_thread);
             let connection = match second.await {
                 Some(second) => second,
-                None => self.balancer.connection(need, is_first).await?,
+                None => self.balancer.connection(need, tolerated).await?,
             };
             if effect != Effect::Read && connection.confirmation.is_pending() {
                 let cause = format!("no response from DNS ({})", connection.name());
