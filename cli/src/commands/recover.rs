@@ -82,7 +82,8 @@ impl Recover {
     }
 }
 
-/// The cluster's role is certain only once the member has applied its log.
+/// Prints what the recovery does to clients. The text covers all cluster roles, because entries
+/// that are not applied yet may change the role.
 fn report_effects(bump_revision: u64, keep_leases: bool) {
     if bump_revision > 0 || !keep_leases {
         report("Unless the cluster is a standby or demoted, it also discards:");
