@@ -9,7 +9,8 @@ use tokio_rustls::rustls::{
 
 const NO_VERSION: &str = "has no TLS version in common with this side";
 
-/// How the other side refuses a certificate. TLS 1.2 has only the last alert for a missing one.
+/// The alerts with which a peer rejects a certificate. TLS 1.2 has no specific alert for a missing
+/// certificate, and sends the last one of this list.
 const CERTIFICATE_ALERTS: [Alert; 9] = [
     Alert::AccessDenied,
     Alert::BadCertificate,

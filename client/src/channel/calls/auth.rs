@@ -13,7 +13,7 @@ use crate::profile::LiveProfile;
 /// The credentials and the current token.
 pub(crate) struct Auth {
     credentials: Mutex<Credentials>,
-    /// Those of the last successful login, or else the first ones.
+    /// The credentials of the last successful login, or the initial ones before any login.
     accepted: Mutex<Credentials>,
     /// Replaces the credentials.
     profile: Option<LiveProfile>,

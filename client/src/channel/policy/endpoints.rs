@@ -123,7 +123,7 @@ impl Endpoints {
         self.all.iter().all(|it| it.record.unreachable.is_some())
     }
 
-    /// Whether a failure explains that of its name, because no other address has got further.
+    /// Whether to report `cause` for the host name: no dial to another of its addresses got further.
     pub(crate) fn is_explained_by(&self, address: &Address, cause: Unreachable) -> bool {
         let mut of_name = self
             .all
