@@ -48,6 +48,7 @@ fn generate(proto: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let out = tempfile::tempdir()?;
     tonic_prost_build::configure()
         .bytes(".")
+        .enum_attribute("LaterRecordKind", "#[non_exhaustive]")
         .build_server(false)
         .build_transport(false)
         .out_dir(out.path())

@@ -301,9 +301,6 @@ pub struct Lineage {
     /// The last revision before the current load, at which the store is whole. 0 if there is none.
     #[prost(int64, tag = "5")]
     pub whole_revision: i64,
-    /// The log position after the last recovery. 0 if there was none.
-    #[prost(uint64, tag = "6")]
-    pub recovered_at: u64,
 }
 /// The type of a record's payload. Unless stated otherwise it is a message of etcdserverpb.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -369,8 +366,6 @@ pub enum RecordKind {
     RoleStep = 36,
     /// No payload. It only moves the cluster to the format that stores authors.
     RecordAuthors = 37,
-    /// HistoryLoss. `keystead recover` appends it to the log of the surviving member.
-    Recovery = 38,
 }
 impl RecordKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -409,7 +404,6 @@ impl RecordKind {
             Self::Timeline => "TIMELINE",
             Self::RoleStep => "ROLE_STEP",
             Self::RecordAuthors => "RECORD_AUTHORS",
-            Self::Recovery => "RECOVERY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -445,6 +439,35 @@ impl RecordKind {
             "TIMELINE" => Some(Self::Timeline),
             "ROLE_STEP" => Some(Self::RoleStep),
             "RECORD_AUTHORS" => Some(Self::RecordAuthors),
+            _ => None,
+        }
+    }
+}
+/// The further values of a record's kind. Unlike RecordKind, this enum may grow.
+#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LaterRecordKind {
+    /// Never written.
+    Unspecified = 0,
+    /// HistoryLoss. `keystead recover` appends it to the log of the surviving member.
+    Recovery = 38,
+}
+impl LaterRecordKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "LATER_RECORD_KIND_UNSPECIFIED",
+            Self::Recovery => "RECOVERY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LATER_RECORD_KIND_UNSPECIFIED" => Some(Self::Unspecified),
             "RECOVERY" => Some(Self::Recovery),
             _ => None,
         }

@@ -256,7 +256,6 @@ fn operation(kind: RecordKind) -> &'static str {
         RecordKind::Timeline => "Timeline",
         RecordKind::RoleStep => "RoleStep",
         RecordKind::RecordAuthors => "RecordAuthors",
-        RecordKind::Recovery => "Recovery",
         RecordKind::Authenticate => "Authenticate",
         RecordKind::AuthEnable => "AuthEnable",
         RecordKind::AuthDisable => "AuthDisable",

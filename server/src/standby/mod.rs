@@ -33,12 +33,12 @@ use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    Author, Copy as CopyRecord, Cursor, Follow, Lineage, Promotion, Record, RecordKind, Role,
-    RoleStep, Stage, Timeline,
+    Author, Copy as CopyRecord, Cursor, Follow, Promotion, Record, RecordKind, Role, RoleStep,
+    Stage, Timeline,
 };
 use keystead_proto::replication::Batch;
 use keystead_raft::Urgency;
-use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
+use keystead_state::{Format, Lineage, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
 pub use crate::replicator::{OtherPrimary, Replicator, Report, Switchover};

@@ -9,8 +9,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use keystead_proto::internal::Lineage;
 use keystead_proto::replication::Ticket;
+use keystead_state::Lineage;
 
 /// How long a ticket is valid. It covers a round trip between two sites and a commit at each of
 /// them.

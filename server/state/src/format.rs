@@ -12,7 +12,7 @@
 
 use std::fmt;
 
-use keystead_proto::internal::{Record, RecordKind};
+use keystead_proto::internal::{LaterRecordKind, Record, RecordKind};
 
 /// The number of a format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,7 +63,7 @@ impl Format {
             RecordKind::Follow | RecordKind::Copy | RecordKind::RoleChange => Self::REPLICATION,
             RecordKind::Timeline | RecordKind::RoleStep => Self::TIMELINES,
             RecordKind::RecordAuthors => Self::AUTHORS,
-            RecordKind::Recovery => Self::RECOVERIES,
+            _ if record.kind == LaterRecordKind::Recovery as i32 => Self::RECOVERIES,
             _ => Self::FIRST,
         }
     }
@@ -104,16 +104,18 @@ mod tests {
     #[test]
     fn each_record_needs_the_format_that_added_it() {
         for (kind, number, passes_absent) in [
-            (RecordKind::Put, 1, false),
-            (RecordKind::Downgrade, 2, false),
-            (RecordKind::RoleChange, 3, true),
-            (RecordKind::Timeline, 4, false),
-            (RecordKind::RoleStep, 4, true),
-            (RecordKind::RecordAuthors, 5, false),
-            (RecordKind::Recovery, 6, false),
+            (RecordKind::Put.into(), 1, false),
+            (RecordKind::Downgrade.into(), 2, false),
+            (RecordKind::RoleChange.into(), 3, true),
+            (RecordKind::Timeline.into(), 4, false),
+            (RecordKind::RoleStep.into(), 4, true),
+            (RecordKind::RecordAuthors.into(), 5, false),
+            (LaterRecordKind::Recovery.into(), 6, false),
         ] {
-            let mut record = Record::default();
-            record.set_kind(kind);
+            let mut record = Record {
+                kind,
+                ..Record::default()
+            };
             assert_eq!(Format::needed_by(&record).number(), number);
             assert_eq!(Format::may_pass_absent_members(&record), passes_absent);
 

@@ -55,5 +55,6 @@ pub use requests::request::Requests;
 pub use response_budget::ResponseBudget;
 pub use snapshot_tables::SnapshotTables;
 pub use standby::cluster_role::RoleState;
+pub use standby::lineage::Lineage;
 pub use standby::timeline;
 pub use table::MalformedEntry;

@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use bytes::Bytes;
 use keystead_mvcc::{Read, Store};
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmType, Member, TxnRequest};
-use keystead_proto::internal::{Lineage, Role, Timeline};
+use keystead_proto::internal::{Role, Timeline};
 use parking_lot::RwLock;
 
 use crate::alarm::{Alarms, Effect};
 use crate::auth::{Authorizer, CurrentAuth, FIRST_REVISION};
 use crate::lease::LeaseTable;
 use crate::member::Members;
-use crate::standby::lineage;
+use crate::standby::lineage::{self, Lineage};
 use crate::table::ALARM;
 use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState};
 

@@ -7,11 +7,12 @@
 use keystead_mvcc::{Table, TableEntry};
 use keystead_proto::authpb::{Role, User};
 use keystead_proto::etcdserverpb::{AlarmMember, Member};
-use keystead_proto::internal::{Lineage, Timeline};
+use keystead_proto::internal::Timeline;
 use prost::Message;
 
 use crate::auth::AuthEntry;
-use crate::standby::{lineage, timeline};
+use crate::standby::lineage::{self, Lineage};
+use crate::standby::timeline;
 use crate::table::{ALARM, AUTH, LEASE, LINEAGE, MEMBER, MalformedEntry, ROLE, USER};
 use crate::{Format, LeaseInfo, alarm, auth, lease, member};
 

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
-use keystead_proto::internal::{HistoryLoss, Record, RecordKind};
+use keystead_proto::internal::{HistoryLoss, LaterRecordKind, Record};
 use keystead_storage::blocking::wait_for;
 use keystead_storage::data_dir::{DataDirError, Incarnation, Marker};
 use keystead_storage::position_after;
@@ -160,7 +160,7 @@ pub(super) fn in_force(
 
 fn recovery(loss: HistoryLoss) -> Bytes {
     let record = Record {
-        kind: RecordKind::Recovery.into(),
+        kind: LaterRecordKind::Recovery.into(),
         payload: loss.encode_to_vec().into(),
         own: true,
         ..Record::default()

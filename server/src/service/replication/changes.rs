@@ -243,7 +243,7 @@ fn is_passed_on(record: &Record) -> bool {
         AuthEnable | AuthDisable => true,
         UserAdd | UserDelete | UserChangePassword | UserGrantRole | UserRevokeRole => true,
         RoleAdd | RoleDelete | RoleGrantPermission | RoleRevokePermission => true,
-        MemberAttributes | ClusterVersion | Downgrade | Authenticate | Recovery => false,
+        MemberAttributes | ClusterVersion | Downgrade | Authenticate => false,
         Follow | Copy | RoleChange | Timeline | RoleStep | RecordAuthors | Unspecified => false,
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_mvcc::{Sealed, Store, Writer};
-use keystead_proto::internal::{Lineage, Role};
+use keystead_proto::internal::Role;
 
 use crate::alarm::{AlarmChange, Alarms, Effect};
 use crate::costs::cost_estimate::CostEstimate;
@@ -23,7 +23,7 @@ use crate::kv::{compaction, delete_range, put, txn};
 use crate::reader::{Reader, Shared};
 use crate::reply::{Outcome, Reply};
 use crate::requests::request::{Command, Request};
-use crate::standby::lineage;
+use crate::standby::lineage::{self, Lineage};
 use crate::table::SOURCE_ALARM;
 use crate::{
     AuthChange, Format, LeaseChange, Limits, Refusal, Requests, ResponseBudget, RoleState, alarm,

@@ -9,7 +9,8 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    self, Authenticate, Cursor, Downgrade, Record, RecordKind, Role, RoleChange, RoleStep, Timeline,
+    self, Authenticate, Cursor, Downgrade, LaterRecordKind, Record, RecordKind, Role, RoleChange,
+    RoleStep, Timeline,
 };
 use prost::Message;
 
@@ -280,8 +281,10 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
             inspect.decoded(&());
             Request::RecordAuthors
         }
-        RecordKind::Recovery => Request::Recovery(decode(record, inspect)?),
-        RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
+        RecordKind::Unspecified => match record.kind.try_into() {
+            Ok(LaterRecordKind::Recovery) => Request::Recovery(decode(record, inspect)?),
+            _ => return Err(Fatal::UnknownKind(record.kind)),
+        },
     })
 }
 

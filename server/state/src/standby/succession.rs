@@ -12,8 +12,9 @@
 //! committed, and the standby accepts writes only after that. The standby releases the source only
 //! after it has stored ABORTED.
 
-use keystead_proto::internal::{Lineage, Promotion, Role, Stage};
+use keystead_proto::internal::{Promotion, Role, Stage};
 
+use super::lineage::Lineage;
 use super::timeline;
 use crate::Conflict;
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::internal::{Downgrade, Record, RecordKind};
+use keystead_proto::internal::{Downgrade, LaterRecordKind, Record, RecordKind};
 use keystead_state::{Fatal, Format, Requests, keep_known_fields};
 
 use crate::machine::Machine;
@@ -188,7 +188,8 @@ fn unknown_fields_are_removed_at_every_depth_and_other_payloads_are_not_copied()
 /// `Format::needed_to_apply`.
 #[test]
 fn the_first_format_gains_no_kind_of_record() {
-    let kinds = (1..256).filter(|kind| RecordKind::try_from(*kind).is_ok());
+    let kinds =
+        (1..256).filter(|&kind| RecordKind::is_valid(kind) || LaterRecordKind::is_valid(kind));
     let in_first = kinds.filter(|&kind| {
         let record = Record {
             kind,

@@ -17,7 +17,7 @@ use keystead_proto::mvccpb::KeyValue;
 use keystead_state::{Outcome, Reply};
 use prost::Message;
 
-pub fn record(kind: RecordKind, message: &impl Message) -> Record {
+pub fn record(kind: impl Into<i32>, message: &impl Message) -> Record {
     Record {
         kind: kind.into(),
         payload: message.encode_to_vec().into(),

@@ -4,8 +4,8 @@
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    CopiedRow, Copy as CopyRecord, HistoryLoss, Promotion, Record, RecordKind, Role, RoleStep,
-    Stage, TakeOver, Timeline,
+    CopiedRow, Copy as CopyRecord, HistoryLoss, LaterRecordKind, Promotion, Record, RecordKind,
+    Role, RoleStep, Stage, TakeOver, Timeline,
 };
 use keystead_state::Requests;
 
@@ -51,7 +51,7 @@ fn recovery(bump_revision: u64, keep_leases: bool) -> Record {
         bump_revision,
         keep_leases,
     };
-    by_member(record(RecordKind::Recovery, &loss))
+    by_member(record(LaterRecordKind::Recovery, &loss))
 }
 
 fn first_timeline(id: u64) -> Timeline {
