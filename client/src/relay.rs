@@ -169,7 +169,7 @@ impl RelayedWatch {
     /// Why the server cancelled a watch with this response.
     pub fn cancellation(&self, response: &WatchResponse) -> Error {
         let (code, message) = reason(&response.cancel_reason, response.created);
-        self.responses.refusal(Failure::Status { code, message })
+        self.responses.refusal(Failure::Status(code, message))
     }
 
     /// The stream's endpoint.

@@ -54,15 +54,15 @@ impl Balancer {
             return Some(Ok(slot));
         }
         if state.overflow.len() >= MAX_OVERFLOW_CONNECTIONS {
-            return Some(Err(Failure::Status {
-                code: Code::ResourceExhausted,
-                message: format!(
+            return Some(Err(Failure::Status(
+                Code::ResourceExhausted,
+                format!(
                     "too many requests: {} allows {} streams per connection, and the client's \
                      {MAX_OVERFLOW_CONNECTIONS} additional connections are full",
                     active.name(),
                     active.max_streams()
                 ),
-            }));
+            )));
         }
         if state.overflow_dial.is_none() && state.uses(&active) {
             state.overflow_dial = Some(self.spawn(dial(Arc::downgrade(self), active)));

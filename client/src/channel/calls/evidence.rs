@@ -50,7 +50,7 @@ impl Channel {
             it if it.is_refused_without_leader() => Fault::NoLeader,
             _ => Fault::Failed,
         };
-        self.balancer.eject(connection, fault, &failure.message());
+        self.balancer.eject(connection, fault, failure.message());
     }
 
     /// Makes a call that needs no permission, and that only a healthy member of a primary serves.

@@ -109,7 +109,7 @@ impl Channel {
         if let Some(previous) = auth.fallback(&current) {
             for credentials in [current.clone(), previous] {
                 match self.authenticate(auth, credentials, last).await {
-                    Err(Failure::NoToken { .. }) => {}
+                    Err(Failure::NoToken(..)) => {}
                     result => return result,
                 }
             }
@@ -143,17 +143,17 @@ impl Channel {
         };
         let response = match response {
             Ok(response) => response,
-            Err(Failure::Status { message, .. }) if message.contains("is not enabled") => {
+            Err(Failure::Status(_, message)) if message.contains("is not enabled") => {
                 return Ok(None);
             }
             // A member or proxy that is stopping has not judged the password.
-            Err(Failure::Status { code, message })
+            Err(Failure::Status(code, message))
                 if code == Code::Cancelled || message.contains("context canceled") =>
             {
                 return Err(Failure::Unreachable(message));
             }
-            Err(Failure::Status { code, message }) => {
-                return Err(Failure::NoToken { code, message });
+            Err(Failure::Status(code, message)) => {
+                return Err(Failure::NoToken(code, message));
             }
             Err(failure) => return Err(failure),
         };

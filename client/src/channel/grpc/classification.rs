@@ -8,6 +8,7 @@ use crate::channel::{Effect, Failure};
 use crate::error::{Error, Kind, Outcome};
 use crate::status_codes;
 use Outcome::{NotApplied, Unknown};
+use Remedy::{Eject, FailOver, GiveUp, LogIn, Retry};
 
 /// The classification of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,80 +23,89 @@ pub(crate) struct Classification {
     pub stale_token: bool,
 }
 
+/// What a failure means for a write.
+type Verdict = (Kind, Outcome, Remedy);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Remedy {
+    GiveUp,
+    Retry,
+    /// Give up, and send later calls to another endpoint.
+    Eject,
+    /// Retry at another endpoint.
+    FailOver,
+    LogIn,
+}
+
 /// What a server's status means for a write: its code, a part of its message, and the
-/// classification. The first matching row decides. Some [`Effect`]s make the outcome less certain.
+/// verdict. The first matching row decides. Some [`Effect`]s make the outcome less certain.
 ///
 /// `NotApplied` is used where etcd refuses a request before it is proposed, or where applying it
 /// fails. Errors after the proposal (leader changed, request timed out, server stopped) leave the
 /// outcome open: the entry may still be committed. The write that exceeds the quota is applied,
 /// although etcd returns "database space exceeded" and raises the alarm.
 #[rustfmt::skip]
-const STATUSES: &[(Code, &str, Classification)] = &[
-    (Code::Unavailable,        "etcdserver: no leader",            row(Kind::Unavailable, NotApplied).retryable().endpoint_at_fault()),
-    (Code::Unavailable,        "rpc not supported for learner",    row(Kind::Unavailable, NotApplied).retryable().endpoint_at_fault()),
+const STATUSES: &[(Code, &str, Verdict)] = &[
+    (Code::Unavailable,        "etcdserver: no leader",            (Kind::Unavailable, NotApplied, FailOver)),
+    (Code::Unavailable,        "rpc not supported for learner",    (Kind::Unavailable, NotApplied, FailOver)),
     // A standby ends a watch stream with this code for a token of its source.
-    (Code::Unavailable,        "invalid auth token",               row(Kind::Unauthenticated, NotApplied).stale_token()),
-    (Code::Unavailable,        "not capable",                      row(Kind::Unimplemented, NotApplied)),
-    (Code::Unavailable,        "unhealthy cluster",                row(Kind::Unavailable, NotApplied)),
-    (Code::Unavailable,        "leader changed",                   row(Kind::Unavailable, Unknown)),
-    (Code::Unavailable,        "",                                 row(Kind::Unavailable, Unknown).endpoint_at_fault()),
+    (Code::Unavailable,        "invalid auth token",               (Kind::Unauthenticated, NotApplied, LogIn)),
+    (Code::Unavailable,        "not capable",                      (Kind::Unimplemented, NotApplied, GiveUp)),
+    (Code::Unavailable,        "unhealthy cluster",                (Kind::Unavailable, NotApplied, GiveUp)),
+    (Code::Unavailable,        "leader changed",                   (Kind::Unavailable, Unknown, GiveUp)),
+    (Code::Unavailable,        "",                                 (Kind::Unavailable, Unknown, Eject)),
     // Early releases of etcd 3.4 and 3.5 have this text for "revision of auth store is old".
-    (Code::Unknown,            "revision in header is old",        row(Kind::Unauthenticated, NotApplied).stale_token()),
-    (Code::Unknown,            "raft proposal dropped",            row(Kind::Unavailable, NotApplied).retryable()),
-    (Code::Unknown,            "",                                 row(Kind::Internal, Unknown)),
-    (Code::ResourceExhausted,  "too many requests",                row(Kind::TooManyRequests, NotApplied).retryable()),
-    (Code::ResourceExhausted,  "database space exceeded",          row(Kind::NoSpace, Unknown)),
-    (Code::ResourceExhausted,  "the answer would be",              row(Kind::TooLarge, NotApplied)),
+    (Code::Unknown,            "revision in header is old",        (Kind::Unauthenticated, NotApplied, LogIn)),
+    (Code::Unknown,            "raft proposal dropped",            (Kind::Unavailable, NotApplied, Retry)),
+    (Code::Unknown,            "",                                 (Kind::Internal, Unknown, GiveUp)),
+    (Code::ResourceExhausted,  "too many requests",                (Kind::TooManyRequests, NotApplied, Retry)),
+    (Code::ResourceExhausted,  "database space exceeded",          (Kind::NoSpace, Unknown, GiveUp)),
+    (Code::ResourceExhausted,  "the answer would be",              (Kind::TooLarge, NotApplied, GiveUp)),
     // A proxy also says this of a response, after the write was applied. See
     // `Failure::RequestTooLarge`.
-    (Code::ResourceExhausted,  "message larger than max",          row(Kind::TooLarge, Unknown)),
-    (Code::ResourceExhausted,  "",                                 row(Kind::TooManyRequests, Unknown)),
-    (Code::InvalidArgument,    "request is too large",             row(Kind::TooLarge, NotApplied)),
-    (Code::InvalidArgument,    "do not fit in the member",         row(Kind::TooLarge, NotApplied)),
-    (Code::InvalidArgument,    "revision of auth store is old",    row(Kind::Unauthenticated, NotApplied).stale_token()),
-    (Code::InvalidArgument,    "user name is empty",               row(Kind::Unauthenticated, NotApplied).stale_token()),
-    (Code::InvalidArgument,    "authentication failed",            row(Kind::Unauthenticated, NotApplied)),
-    (Code::InvalidArgument,    "",                                 row(Kind::InvalidArgument, NotApplied)),
-    (Code::Unauthenticated,    "",                                 row(Kind::Unauthenticated, NotApplied).stale_token()),
-    (Code::PermissionDenied,   "",                                 row(Kind::PermissionDenied, NotApplied)),
-    (Code::OutOfRange,         "has been compacted",               row(Kind::Compacted, NotApplied)),
-    (Code::OutOfRange,         "is a future revision",             row(Kind::FutureRevision, NotApplied)),
-    (Code::OutOfRange,         "",                                 row(Kind::InvalidArgument, NotApplied)),
-    (Code::NotFound,           "requested lease not found",        row(Kind::LeaseNotFound, NotApplied)),
-    (Code::NotFound,           "",                                 row(Kind::NotFound, NotApplied)),
-    (Code::FailedPrecondition, "rpc not supported for learner",    row(Kind::Unavailable, NotApplied).retryable().endpoint_at_fault()),
-    (Code::FailedPrecondition, "not leader",                       row(Kind::NotLeader, NotApplied)),
-    (Code::FailedPrecondition, "not capable",                      row(Kind::Unimplemented, NotApplied)),
-    (Code::FailedPrecondition, "user name not found",              row(Kind::NotFound, NotApplied)),
-    (Code::FailedPrecondition, "role name not found",              row(Kind::NotFound, NotApplied)),
+    (Code::ResourceExhausted,  "message larger than max",          (Kind::TooLarge, Unknown, GiveUp)),
+    (Code::ResourceExhausted,  "",                                 (Kind::TooManyRequests, Unknown, GiveUp)),
+    (Code::InvalidArgument,    "request is too large",             (Kind::TooLarge, NotApplied, GiveUp)),
+    (Code::InvalidArgument,    "do not fit in the member",         (Kind::TooLarge, NotApplied, GiveUp)),
+    (Code::InvalidArgument,    "revision of auth store is old",    (Kind::Unauthenticated, NotApplied, LogIn)),
+    (Code::InvalidArgument,    "user name is empty",               (Kind::Unauthenticated, NotApplied, LogIn)),
+    (Code::InvalidArgument,    "authentication failed",            (Kind::Unauthenticated, NotApplied, GiveUp)),
+    (Code::InvalidArgument,    "",                                 (Kind::InvalidArgument, NotApplied, GiveUp)),
+    (Code::Unauthenticated,    "",                                 (Kind::Unauthenticated, NotApplied, LogIn)),
+    (Code::PermissionDenied,   "",                                 (Kind::PermissionDenied, NotApplied, GiveUp)),
+    (Code::OutOfRange,         "has been compacted",               (Kind::Compacted, NotApplied, GiveUp)),
+    (Code::OutOfRange,         "is a future revision",             (Kind::FutureRevision, NotApplied, GiveUp)),
+    (Code::OutOfRange,         "",                                 (Kind::InvalidArgument, NotApplied, GiveUp)),
+    (Code::NotFound,           "requested lease not found",        (Kind::LeaseNotFound, NotApplied, GiveUp)),
+    (Code::NotFound,           "",                                 (Kind::NotFound, NotApplied, GiveUp)),
+    (Code::FailedPrecondition, "rpc not supported for learner",    (Kind::Unavailable, NotApplied, FailOver)),
+    (Code::FailedPrecondition, "not leader",                       (Kind::NotLeader, NotApplied, GiveUp)),
+    (Code::FailedPrecondition, "not capable",                      (Kind::Unimplemented, NotApplied, GiveUp)),
+    (Code::FailedPrecondition, "user name not found",              (Kind::NotFound, NotApplied, GiveUp)),
+    (Code::FailedPrecondition, "role name not found",              (Kind::NotFound, NotApplied, GiveUp)),
     // In etcd 3.6, members with a higher `--max-learners` than the responding one still add the
     // learner.
-    (Code::FailedPrecondition, "too many learner members",         row(Kind::FailedPrecondition, Unknown)),
-    (Code::FailedPrecondition, "",                                 row(Kind::FailedPrecondition, NotApplied)),
-    (Code::AlreadyExists,      "",                                 row(Kind::FailedPrecondition, NotApplied)),
-    (Code::Unimplemented,      "",                                 row(Kind::Unimplemented, NotApplied)),
-    (Code::DataLoss,           "corrupt cluster",                  row(Kind::Corrupt, NotApplied)),
-    (Code::DataLoss,           "",                                 row(Kind::Corrupt, Unknown)),
-    (Code::DeadlineExceeded,   "",                                 row(Kind::DeadlineExceeded, Unknown)),
-    (Code::Cancelled,          "",                                 row(Kind::Cancelled, Unknown)),
+    (Code::FailedPrecondition, "too many learner members",         (Kind::FailedPrecondition, Unknown, GiveUp)),
+    (Code::FailedPrecondition, "",                                 (Kind::FailedPrecondition, NotApplied, GiveUp)),
+    (Code::AlreadyExists,      "",                                 (Kind::FailedPrecondition, NotApplied, GiveUp)),
+    (Code::Unimplemented,      "",                                 (Kind::Unimplemented, NotApplied, GiveUp)),
+    (Code::DataLoss,           "corrupt cluster",                  (Kind::Corrupt, NotApplied, GiveUp)),
+    (Code::DataLoss,           "",                                 (Kind::Corrupt, Unknown, GiveUp)),
+    (Code::DeadlineExceeded,   "",                                 (Kind::DeadlineExceeded, Unknown, GiveUp)),
+    (Code::Cancelled,          "",                                 (Kind::Cancelled, Unknown, GiveUp)),
 ];
 
 impl Error {
     /// The error for a failed call with `effect`.
     pub(crate) fn new(failure: Failure, effect: Effect, endpoint: &str) -> Error {
-        let Classification {
-            kind,
-            outcome,
-            retryable,
-            ..
-        } = Classification::of(&failure, effect);
-        let (code, message) = failure.into_status();
+        let classification = Classification::of(&failure, effect);
+        let (code, message) = failure.status();
         Error {
-            kind,
+            kind: classification.kind,
             code,
-            message,
-            outcome,
-            retryable,
+            message: message.to_owned(),
+            outcome: classification.outcome,
+            retryable: classification.retryable,
             endpoint: endpoint.to_owned(),
         }
     }
@@ -106,113 +116,58 @@ impl Error {
     }
 }
 
-/// A failure that must not be retried.
-const fn row(kind: Kind, outcome: Outcome) -> Classification {
-    Classification {
-        kind,
-        outcome,
-        retryable: false,
-        endpoint_at_fault: false,
-        stale_token: false,
-    }
-}
-
 impl Classification {
-    const fn retryable(self) -> Classification {
-        Classification {
-            retryable: true,
-            ..self
-        }
-    }
-
-    const fn endpoint_at_fault(self) -> Classification {
-        Classification {
-            endpoint_at_fault: true,
-            ..self
-        }
-    }
-
-    const fn stale_token(self) -> Classification {
-        Classification {
-            stale_token: true,
-            ..self
-        }
-    }
-
-    const fn uncertain(self) -> Classification {
-        Classification {
-            outcome: Unknown,
-            retryable: false,
-            ..self
-        }
-    }
-
     /// Classifies `failure` of a call with `effect`.
     pub(crate) fn of(failure: &Failure, effect: Effect) -> Classification {
-        let classification = Classification::of_write(failure);
-        match effect {
-            Effect::WriteWithReads if may_come_from_a_read(classification.kind) => {
-                classification.uncertain()
-            }
-            Effect::Promotion if may_follow_a_promotion(failure) => classification.uncertain(),
-            Effect::Write | Effect::WriteWithReads | Effect::Promotion => classification,
+        use Kind::*;
+        let (kind, outcome, remedy) = verdict(failure);
+        let retryable = matches!(remedy, Retry | FailOver);
+        let (outcome, retryable) = match (effect, kind) {
             // A read changes nothing, so it can be repeated after any transient failure.
-            Effect::Read => Classification {
-                outcome: NotApplied,
-                retryable: classification.retryable
-                    || matches!(
-                        classification.kind,
-                        Kind::Unavailable | Kind::DeadlineExceeded
-                    ),
-                ..classification
-            },
-        }
-    }
-
-    fn of_write(failure: &Failure) -> Classification {
-        match failure {
-            Failure::Unreachable(_) | Failure::GoneAway => row(Kind::Unavailable, NotApplied)
-                .retryable()
-                .endpoint_at_fault(),
-            Failure::Unsent(_) | Failure::Refused => row(Kind::Unavailable, NotApplied).retryable(),
-            Failure::Broken(_) if failpoint!(RetryUnknown) => {
-                row(Kind::Unavailable, Unknown).retryable()
+            (Effect::Read, Unavailable | DeadlineExceeded) => (NotApplied, true),
+            (Effect::Read, _) => (NotApplied, retryable),
+            (Effect::WriteWithReads, Compacted | FutureRevision | PermissionDenied) => {
+                (Unknown, false)
             }
-            Failure::Broken(_) => row(Kind::Unavailable, Unknown).endpoint_at_fault(),
-            Failure::TimedOut { sent: false } => {
-                row(Kind::DeadlineExceeded, NotApplied).retryable()
-            }
-            Failure::TimedOut { sent: true } => row(Kind::DeadlineExceeded, Unknown),
-            Failure::InvalidResponse(_) => row(Kind::Internal, Unknown),
-            Failure::Closed => row(Kind::Closed, NotApplied),
-            Failure::NoToken { .. } => row(Kind::Unauthenticated, NotApplied),
-            Failure::RequestTooLarge(_) => row(Kind::TooLarge, NotApplied),
-            Failure::Status { code, message } => {
-                let code = status_codes::restore(*code, message);
-                STATUSES
-                    .iter()
-                    .find(|(of, text, _)| *of == code && message.contains(text))
-                    .map_or(row(Kind::Internal, Unknown), |&(_, _, row)| row)
-            }
+            (Effect::Promotion, _) if may_follow_a_promotion(failure) => (Unknown, false),
+            _ => (outcome, retryable),
+        };
+        Classification {
+            kind,
+            outcome,
+            retryable,
+            endpoint_at_fault: matches!(remedy, Eject | FailOver),
+            stale_token: remedy == LogIn,
         }
     }
 }
 
-/// See [`Effect::WriteWithReads`].
-fn may_come_from_a_read(kind: Kind) -> bool {
-    matches!(
-        kind,
-        Kind::Compacted | Kind::FutureRevision | Kind::PermissionDenied
-    )
+fn verdict(failure: &Failure) -> Verdict {
+    match failure {
+        Failure::Unreachable(_) | Failure::GoneAway => (Kind::Unavailable, NotApplied, FailOver),
+        Failure::Unsent(_) | Failure::Refused => (Kind::Unavailable, NotApplied, Retry),
+        Failure::Broken(_) if failpoint!(RetryUnknown) => (Kind::Unavailable, Unknown, Retry),
+        Failure::Broken(_) => (Kind::Unavailable, Unknown, Eject),
+        Failure::TimedOut { sent: false } => (Kind::DeadlineExceeded, NotApplied, Retry),
+        Failure::TimedOut { sent: true } => (Kind::DeadlineExceeded, Unknown, GiveUp),
+        Failure::InvalidResponse(_) => (Kind::Internal, Unknown, GiveUp),
+        Failure::Closed => (Kind::Closed, NotApplied, GiveUp),
+        Failure::NoToken(..) => (Kind::Unauthenticated, NotApplied, GiveUp),
+        Failure::RequestTooLarge(_) => (Kind::TooLarge, NotApplied, GiveUp),
+        Failure::Status(code, message) => {
+            let code = status_codes::restore(*code, message);
+            STATUSES
+                .iter()
+                .find(|(of, text, _)| *of == code && message.contains(text))
+                .map_or((Kind::Internal, Unknown, GiveUp), |&(.., verdict)| verdict)
+        }
+    }
 }
 
 /// See [`Effect::Promotion`].
 fn may_follow_a_promotion(failure: &Failure) -> bool {
-    let Failure::Status { message, .. } = failure else {
-        return false;
-    };
     let texts = ["no leader", "can only promote", "member not found"];
-    texts.iter().any(|text| message.contains(text))
+    matches!(failure, Failure::Status(_, message) if texts.iter().any(|it| message.contains(it)))
 }
 
 #[cfg(test)]
@@ -220,10 +175,7 @@ mod tests {
     use super::*;
 
     fn status(code: Code, message: &str) -> Failure {
-        Failure::Status {
-            code,
-            message: message.to_owned(),
-        }
+        Failure::Status(code, message.to_owned())
     }
 
     #[test]
@@ -239,7 +191,7 @@ mod tests {
 
     #[test]
     fn every_row_of_the_table_can_match() {
-        for (at, &(code, text, classification)) in STATUSES.iter().enumerate() {
+        for (at, &(code, text, expected)) in STATUSES.iter().enumerate() {
             let first = STATUSES
                 .iter()
                 .position(|(of, part, _)| *of == code && text.contains(part));
@@ -248,10 +200,7 @@ mod tests {
                 Some(at),
                 "{code:?} {text:?} is decided by row {first:?}"
             );
-            assert_eq!(
-                Classification::of(&status(code, text), Effect::Write),
-                classification
-            );
+            assert_eq!(verdict(&status(code, text)), expected);
         }
     }
 

@@ -24,23 +24,23 @@ pub(crate) enum Failure {
         sent: bool,
     },
     /// The server responded with an error status.
-    Status { code: Code, message: String },
+    Status(Code, String),
     /// The request exceeded gRPC's size limit.
     RequestTooLarge(String),
     /// The server rejected the user and password, so the call itself was not sent.
-    NoToken { code: Code, message: String },
+    NoToken(Code, String),
     /// The response is not valid gRPC, or not the message type of this RPC.
     InvalidResponse(String),
     /// The client was closed.
     Closed,
 }
 
-impl Failure {
+impl From<h2::Error> for Failure {
     /// The failure of a stream that was open.
     ///
     /// h2 reports a received GOAWAY only on streams above its last stream id. The others continue,
     /// and end with an I/O error if the connection closes first.
-    pub(crate) fn of_stream(error: &h2::Error) -> Failure {
+    fn from(error: h2::Error) -> Failure {
         if error.is_remote() && error.is_go_away() {
             Failure::GoneAway
         } else if error.is_remote() && error.reason() == Some(Reason::REFUSED_STREAM) {
@@ -49,15 +49,20 @@ impl Failure {
             Failure::Broken(error.to_string())
         }
     }
+}
+
+impl Failure {
+    pub(crate) fn invalid(problem: &str) -> Failure {
+        Failure::InvalidResponse(problem.to_owned())
+    }
 
     /// Distinguishes a request that is too large from a response that is. Their texts differ only
     /// in the length.
     pub(crate) fn of_request(self, request_bytes: usize) -> Failure {
         match self {
-            Failure::Status {
-                code: Code::ResourceExhausted,
-                message,
-            } if message.contains(&format!("larger than max ({request_bytes} vs.")) => {
+            Failure::Status(Code::ResourceExhausted, message)
+                if message.contains(&format!("larger than max ({request_bytes} vs.")) =>
+            {
                 Failure::RequestTooLarge(message)
             }
             other => other,
@@ -66,49 +71,43 @@ impl Failure {
 
     /// Whether a member has sent the error, and not a proxy.
     pub(crate) fn is_from_member(&self) -> bool {
-        matches!(self, Failure::Status { message, .. } if message.starts_with("etcdserver: "))
+        matches!(self, Failure::Status(_, message) if message.starts_with("etcdserver: "))
     }
 
     /// Whether a learner, a standby or a demoted cluster refused the call.
     pub(crate) fn is_refused_by_role(&self) -> bool {
-        matches!(self, Failure::Status { message, .. } if message.contains("rpc not supported for learner"))
+        matches!(self, Failure::Status(_, message) if message.contains("rpc not supported for learner"))
     }
 
     /// Whether a member that has no leader refused the call.
     pub(crate) fn is_refused_without_leader(&self) -> bool {
-        matches!(self, Failure::Status { message, .. } if message.contains("etcdserver: no leader"))
+        matches!(self, Failure::Status(_, message) if message.contains("etcdserver: no leader"))
     }
 
     /// Whether the alarm CORRUPT refused the call. It also stops an etcd whose standby takes over.
     pub(crate) fn is_refused_by_alarm(&self) -> bool {
-        matches!(self, Failure::Status { message, .. } if message == "etcdserver: corrupt cluster")
-    }
-
-    pub(crate) fn message(&self) -> String {
-        self.clone().into_status().1
+        matches!(self, Failure::Status(_, message) if message == "etcdserver: corrupt cluster")
     }
 
     /// The gRPC status code and the message.
-    pub(crate) fn into_status(self) -> (Code, String) {
+    pub(crate) fn status(&self) -> (Code, &str) {
+        use Failure::*;
         match self {
-            Failure::Unreachable(text) | Failure::Unsent(text) | Failure::Broken(text) => {
-                (Code::Unavailable, text)
-            }
-            Failure::Refused => (
-                Code::Unavailable,
-                "the server refused the stream".to_owned(),
-            ),
-            Failure::GoneAway => (Code::Unavailable, "the server is going away".to_owned()),
-            Failure::TimedOut { .. } => (
+            Unreachable(text) | Unsent(text) | Broken(text) => (Code::Unavailable, text),
+            Refused => (Code::Unavailable, "the server refused the stream"),
+            GoneAway => (Code::Unavailable, "the server is going away"),
+            TimedOut { .. } => (
                 Code::DeadlineExceeded,
-                "the deadline of the call has passed".to_owned(),
+                "the deadline of the call has passed",
             ),
-            Failure::Status { code, message } | Failure::NoToken { code, message } => {
-                (code, message)
-            }
-            Failure::RequestTooLarge(text) => (Code::ResourceExhausted, text),
-            Failure::InvalidResponse(text) => (Code::Internal, text),
-            Failure::Closed => (Code::Cancelled, "the client is closed".to_owned()),
+            Status(code, text) | NoToken(code, text) => (*code, text),
+            RequestTooLarge(text) => (Code::ResourceExhausted, text),
+            InvalidResponse(text) => (Code::Internal, text),
+            Closed => (Code::Cancelled, "the client is closed"),
         }
+    }
+
+    pub(crate) fn message(&self) -> &str {
+        self.status().1
     }
 }

@@ -1,8 +1,6 @@
 //! gRPC message framing: the five-byte prefix of each message, and the status in headers or
 //! trailers. It does no I/O.
 
-use std::collections::VecDeque;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderMap, StatusCode};
 use percent_encoding::percent_decode;
@@ -33,10 +31,8 @@ pub(crate) fn prefixed(message: &[u8]) -> Result<Bytes, Failure> {
 
 fn with_prefix(length: usize) -> Result<BytesMut, Failure> {
     let Ok(prefix) = u32::try_from(length) else {
-        return Err(Failure::Status {
-            code: Code::InvalidArgument,
-            message: format!("a message of {length} bytes: request is too large"),
-        });
+        let message = format!("a message of {length} bytes: request is too large");
+        return Err(Failure::Status(Code::InvalidArgument, message));
     };
     let mut buffer = BytesMut::with_capacity(PREFIX_BYTES + length);
     buffer.put_u8(0);
@@ -47,16 +43,19 @@ fn with_prefix(length: usize) -> Result<BytesMut, Failure> {
 /// Splits received data into messages. A message within one chunk is not copied.
 #[derive(Default)]
 pub(crate) struct Deframer {
-    chunks: VecDeque<Bytes>,
-    buffered: usize,
+    chunk: Bytes,
+    /// What earlier chunks have had of the current prefix or message.
+    parts: Vec<Bytes>,
+    parts_bytes: usize,
+    /// Known once the prefix is complete.
+    message_bytes: Option<usize>,
 }
 
 impl Deframer {
+    /// Adds data after [`Deframer::next`] has returned `None`.
     pub(crate) fn push(&mut self, chunk: Bytes) {
-        if !chunk.is_empty() {
-            self.buffered += chunk.len();
-            self.chunks.push_back(chunk);
-        }
+        debug_assert!(self.chunk.is_empty());
+        self.chunk = chunk;
     }
 
     /// The next complete message.
@@ -64,61 +63,36 @@ impl Deframer {
     /// # Errors
     /// The message is compressed, although the client does not accept compression.
     pub(crate) fn next(&mut self) -> Result<Option<Bytes>, Failure> {
-        if self.buffered < PREFIX_BYTES {
-            return Ok(None);
+        if self.message_bytes.is_none()
+            && let Some(mut prefix) = self.take(PREFIX_BYTES)
+        {
+            if prefix.get_u8() != 0 {
+                return Err(Failure::invalid("the response is compressed"));
+            }
+            self.message_bytes = Some(prefix.get_u32() as usize);
         }
-        let prefix = self.prefix();
-        if prefix[0] != 0 {
-            return Err(Failure::InvalidResponse(
-                "the response is compressed".to_owned(),
-            ));
-        }
-        let length = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-        if self.buffered < PREFIX_BYTES + length {
-            return Ok(None);
-        }
-        self.take(PREFIX_BYTES);
-        Ok(Some(self.take(length)))
+        let message = self.message_bytes.and_then(|length| self.take(length));
+        Ok(message.inspect(|_| self.message_bytes = None))
     }
 
     /// No incomplete message is buffered.
     pub(crate) fn is_empty(&self) -> bool {
-        self.buffered == 0
+        self.message_bytes.is_none() && self.parts.is_empty()
     }
 
-    fn prefix(&self) -> [u8; PREFIX_BYTES] {
-        let mut bytes = self.chunks.iter().flat_map(|chunk| chunk.iter());
-        std::array::from_fn(|_| *bytes.next().expect("the caller counted the bytes buffered"))
-    }
-
-    /// Removes `length` bytes. At least that many must be buffered.
-    fn take(&mut self, length: usize) -> Bytes {
-        self.buffered -= length;
-        let first = self.chunks.front_mut();
-        let taken = match first {
-            Some(first) if first.len() >= length => first.split_to(length),
-            _ => self.gather(length),
-        };
-        while self.chunks.front().is_some_and(Bytes::is_empty) {
-            self.chunks.pop_front();
+    /// Returns the next `length` bytes once all of them have arrived.
+    fn take(&mut self, length: usize) -> Option<Bytes> {
+        let missing = length - self.parts_bytes;
+        let part = self.chunk.split_to(self.chunk.len().min(missing));
+        if part.len() == length {
+            return Some(part);
         }
-        taken
-    }
-
-    fn gather(&mut self, length: usize) -> Bytes {
-        let mut whole = BytesMut::with_capacity(length);
-        while whole.len() < length {
-            let Some(chunk) = self.chunks.front_mut() else {
-                break;
-            };
-            let part = chunk.len().min(length - whole.len());
-            whole.extend_from_slice(&chunk[..part]);
-            chunk.advance(part);
-            if chunk.is_empty() {
-                self.chunks.pop_front();
-            }
-        }
-        whole.freeze()
+        self.parts_bytes += part.len();
+        self.parts.extend(Some(part).filter(|it| !it.is_empty()));
+        (self.parts_bytes == length).then(|| {
+            self.parts_bytes = 0;
+            std::mem::take(&mut self.parts).concat().into()
+        })
     }
 }
 
@@ -141,7 +115,7 @@ pub(crate) fn status(headers: &HeaderMap) -> Option<Result<(), Failure>> {
     if let Some(role) = headers.get("keystead-role") {
         message = format!("{} ({message})", describe_role(role.as_bytes()));
     }
-    Some(Err(Failure::Status { code, message }))
+    Some(Err(Failure::Status(code, message)))
 }
 
 /// How the error begins with which a demoted cluster refuses a call.
@@ -174,10 +148,7 @@ pub(crate) fn http_status(status: StatusCode) -> Failure {
         429 | 502 | 503 | 504 => Code::Unavailable,
         _ => Code::Unknown,
     };
-    Failure::Status {
-        code,
-        message: format!("{HTTP_STATUS} {status}"),
-    }
+    Failure::Status(code, format!("{HTTP_STATUS} {status}"))
 }
 
 #[cfg(test)]
@@ -195,7 +166,7 @@ mod tests {
 
     #[test]
     fn messages_are_reassembled_from_chunks_of_any_size() -> Result<(), Failure> {
-        let messages = [put(0), put(3), put(1000)];
+        let messages = [put(0), PutRequest::default(), put(3), put(1000)];
         let mut wire = Vec::new();
         for message in &messages {
             wire.extend_from_slice(&encode(message)?);
@@ -236,10 +207,7 @@ mod tests {
             "grpc-message",
             http::HeaderValue::from_static("50%25 of %C3%A9tcd"),
         );
-        let expected = Failure::Status {
-            code: Code::Unavailable,
-            message: "50% of étcd".to_owned(),
-        };
+        let expected = Failure::Status(Code::Unavailable, "50% of étcd".to_owned());
         assert_eq!(status(&headers), Some(Err(expected)));
         headers.insert("grpc-status", http::HeaderValue::from_static("0"));
         assert_eq!(status(&headers), Some(Ok(())));

@@ -2,8 +2,7 @@
 //! has loaded its routes, exactly like a web server that was never meant for this client. Only the
 //! past distinguishes them.
 
-use std::collections::HashSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeSet;
 
 use tonic::Code;
 
@@ -21,30 +20,21 @@ const BASIC: [&str; 4] = [
 
 /// The routes that have worked.
 #[derive(Default)]
-pub(crate) struct Routes {
-    basic: AtomicBool,
-    others: Mutex<HashSet<&'static str>>,
-}
+pub(crate) struct Routes(Mutex<BTreeSet<&'static str>>);
 
 impl Routes {
     /// A call of the method at `path` has succeeded.
     pub(crate) fn worked(&self, path: &'static str) {
-        if !is_basic(path) {
-            self.others.lock().insert(path);
-        } else if !self.basic.load(Ordering::Relaxed) {
-            self.basic.store(true, Ordering::Relaxed);
-        }
+        self.0.lock().insert(route_of(path));
     }
 
     /// Turns a proxy's error on a route that has worked into an outage. A denial of access stays
     /// one.
     pub(crate) fn interpret(&self, path: &str, failure: Failure) -> Failure {
-        let Failure::Status { code, message } = &failure else {
-            return failure;
+        let (code, message) = match &failure {
+            Failure::Status(code, text) if self.0.lock().contains(route_of(path)) => (code, text),
+            _ => return failure,
         };
-        if !self.has_worked(path) {
-            return failure;
-        }
         let is_http = message.starts_with(HTTP_STATUS);
         match code {
             Code::Unimplemented if is_http => Failure::Unreachable(message.clone()),
@@ -53,24 +43,17 @@ impl Routes {
             Code::Unimplemented if message.is_empty() => {
                 Failure::Unreachable(format!("the proxy has no route for {path}"))
             }
-            Code::Internal | Code::Unknown if is_http => Failure::Status {
-                code: Code::Unavailable,
-                message: message.clone(),
-            },
+            Code::Internal | Code::Unknown if is_http => {
+                Failure::Status(Code::Unavailable, message.clone())
+            }
             _ => failure,
-        }
-    }
-
-    fn has_worked(&self, path: &str) -> bool {
-        match is_basic(path) {
-            true => self.basic.load(Ordering::Relaxed),
-            false => self.others.lock().contains(path),
         }
     }
 }
 
-fn is_basic(path: &str) -> bool {
-    BASIC.iter().any(|prefix| path.starts_with(prefix))
+fn route_of(path: &str) -> &str {
+    let is_basic = BASIC.iter().any(|prefix| path.starts_with(prefix));
+    if is_basic { BASIC[0] } else { path }
 }
 
 #[cfg(test)]
@@ -86,10 +69,7 @@ mod tests {
         let routes = Routes::default();
         routes.worked(RANGE.path);
         let http = |status: u16| http_status(status.try_into().expect("it is valid"));
-        let grpc = |message: &str| Failure::Status {
-            code: Code::Unimplemented,
-            message: message.to_owned(),
-        };
+        let grpc = |message: &str| Failure::Status(Code::Unimplemented, message.to_owned());
         for (failure, expected) in [
             (http(404), (Kind::Unavailable, NotApplied)),
             (grpc(""), (Kind::Unavailable, NotApplied)),

@@ -29,120 +29,64 @@ pub(crate) struct Rpc<Q, A> {
     messages: PhantomData<fn(Q) -> A>,
 }
 
-impl<Q, A> Rpc<Q, A> {
-    const fn new(path: &'static str, effect: Effect) -> Self {
-        Rpc {
-            path,
-            effect,
-            messages: PhantomData,
-        }
-    }
-
-    const fn read(path: &'static str) -> Self {
-        Rpc::new(path, Effect::Read)
-    }
-
-    const fn write(path: &'static str) -> Self {
-        Rpc::new(path, Effect::Write)
-    }
+macro_rules! rpcs {
+    ($($(#[$doc:meta])* $name:ident = $effect:ident $path:literal ($q:ty) -> $a:ty;)*) => {$(
+        $(#[$doc])*
+        pub(crate) const $name: Rpc<$q, $a> =
+            Rpc { path: $path, effect: Effect::$effect, messages: PhantomData };
+    )*};
 }
 
-pub(crate) const RANGE: Rpc<RangeRequest, RangeResponse> = Rpc::read("/etcdserverpb.KV/Range");
-pub(crate) const RANGE_STREAM: Rpc<RangeRequest, RangeStreamResponse> =
-    Rpc::read("/etcdserverpb.KV/RangeStream");
-pub(crate) const PUT: Rpc<PutRequest, PutResponse> = Rpc::write("/etcdserverpb.KV/Put");
-pub(crate) const DELETE_RANGE: Rpc<DeleteRangeRequest, DeleteRangeResponse> =
-    Rpc::write("/etcdserverpb.KV/DeleteRange");
-pub(crate) const TXN: Rpc<TxnRequest, TxnResponse> = Rpc::write("/etcdserverpb.KV/Txn");
-pub(crate) const TXN_WITH_READS: Rpc<TxnRequest, TxnResponse> =
-    Rpc::new("/etcdserverpb.KV/Txn", Effect::WriteWithReads);
-/// A transaction whose operations, including nested ones, only read.
-pub(crate) const READ_TXN: Rpc<TxnRequest, TxnResponse> = Rpc::read("/etcdserverpb.KV/Txn");
-pub(crate) const COMPACT: Rpc<CompactionRequest, CompactionResponse> =
-    Rpc::write("/etcdserverpb.KV/Compact");
-pub(crate) const LEASE_GRANT: Rpc<LeaseGrantRequest, LeaseGrantResponse> =
-    Rpc::write("/etcdserverpb.Lease/LeaseGrant");
-pub(crate) const LEASE_REVOKE: Rpc<LeaseRevokeRequest, LeaseRevokeResponse> =
-    Rpc::write("/etcdserverpb.Lease/LeaseRevoke");
-/// Renewing a lease twice has the same effect as once, so it may be repeated.
-pub(crate) const LEASE_KEEP_ALIVE: Rpc<LeaseKeepAliveRequest, LeaseKeepAliveResponse> =
-    Rpc::read("/etcdserverpb.Lease/LeaseKeepAlive");
-pub(crate) const LEASE_TIME_TO_LIVE: Rpc<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse> =
-    Rpc::read("/etcdserverpb.Lease/LeaseTimeToLive");
-pub(crate) const LEASE_LEASES: Rpc<LeaseLeasesRequest, LeaseLeasesResponse> =
-    Rpc::read("/etcdserverpb.Lease/LeaseLeases");
-pub(crate) const WATCH: Rpc<WatchRequest, WatchResponse> = Rpc::read("/etcdserverpb.Watch/Watch");
-pub(crate) const MEMBER_LIST: Rpc<MemberListRequest, MemberListResponse> =
-    Rpc::read("/etcdserverpb.Cluster/MemberList");
-pub(crate) const MEMBER_ADD: Rpc<MemberAddRequest, MemberAddResponse> =
-    Rpc::write("/etcdserverpb.Cluster/MemberAdd");
-pub(crate) const MEMBER_REMOVE: Rpc<MemberRemoveRequest, MemberRemoveResponse> =
-    Rpc::write("/etcdserverpb.Cluster/MemberRemove");
-pub(crate) const MEMBER_UPDATE: Rpc<MemberUpdateRequest, MemberUpdateResponse> =
-    Rpc::write("/etcdserverpb.Cluster/MemberUpdate");
-pub(crate) const MEMBER_PROMOTE: Rpc<MemberPromoteRequest, MemberPromoteResponse> =
-    Rpc::new("/etcdserverpb.Cluster/MemberPromote", Effect::Promotion);
-pub(crate) const STATUS: Rpc<StatusRequest, StatusResponse> =
-    Rpc::read("/etcdserverpb.Maintenance/Status");
-/// An alarm request that only lists alarms.
-pub(crate) const ALARMS: Rpc<AlarmRequest, AlarmResponse> =
-    Rpc::read("/etcdserverpb.Maintenance/Alarm");
-pub(crate) const DISARM: Rpc<AlarmRequest, AlarmResponse> =
-    Rpc::write("/etcdserverpb.Maintenance/Alarm");
-pub(crate) const DEFRAGMENT: Rpc<DefragmentRequest, DefragmentResponse> =
-    Rpc::write("/etcdserverpb.Maintenance/Defragment");
-pub(crate) const HASH_KV: Rpc<HashKvRequest, HashKvResponse> =
-    Rpc::read("/etcdserverpb.Maintenance/HashKV");
-pub(crate) const SNAPSHOT: Rpc<SnapshotRequest, SnapshotResponse> =
-    Rpc::read("/etcdserverpb.Maintenance/Snapshot");
-pub(crate) const MOVE_LEADER: Rpc<MoveLeaderRequest, MoveLeaderResponse> =
-    Rpc::write("/etcdserverpb.Maintenance/MoveLeader");
-pub(crate) const DOWNGRADE: Rpc<DowngradeRequest, DowngradeResponse> =
-    Rpc::write("/etcdserverpb.Maintenance/Downgrade");
-pub(crate) const VALIDATE_DOWNGRADE: Rpc<DowngradeRequest, DowngradeResponse> =
-    Rpc::read("/etcdserverpb.Maintenance/Downgrade");
-/// The call creates a token and changes nothing else, so it may be repeated.
-pub(crate) const AUTHENTICATE: Rpc<AuthenticateRequest, AuthenticateResponse> =
-    Rpc::read("/etcdserverpb.Auth/Authenticate");
-pub(crate) const AUTH_ENABLE: Rpc<AuthEnableRequest, AuthEnableResponse> =
-    Rpc::write("/etcdserverpb.Auth/AuthEnable");
-pub(crate) const AUTH_DISABLE: Rpc<AuthDisableRequest, AuthDisableResponse> =
-    Rpc::write("/etcdserverpb.Auth/AuthDisable");
-pub(crate) const AUTH_STATUS: Rpc<AuthStatusRequest, AuthStatusResponse> =
-    Rpc::read("/etcdserverpb.Auth/AuthStatus");
-pub(crate) const USER_ADD: Rpc<AuthUserAddRequest, AuthUserAddResponse> =
-    Rpc::write("/etcdserverpb.Auth/UserAdd");
-pub(crate) const USER_DELETE: Rpc<AuthUserDeleteRequest, AuthUserDeleteResponse> =
-    Rpc::write("/etcdserverpb.Auth/UserDelete");
-pub(crate) const USER_GET: Rpc<AuthUserGetRequest, AuthUserGetResponse> =
-    Rpc::read("/etcdserverpb.Auth/UserGet");
-pub(crate) const USER_LIST: Rpc<AuthUserListRequest, AuthUserListResponse> =
-    Rpc::read("/etcdserverpb.Auth/UserList");
-pub(crate) const USER_CHANGE_PASSWORD: Rpc<
-    AuthUserChangePasswordRequest,
-    AuthUserChangePasswordResponse,
-> = Rpc::write("/etcdserverpb.Auth/UserChangePassword");
-pub(crate) const USER_GRANT_ROLE: Rpc<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse> =
-    Rpc::write("/etcdserverpb.Auth/UserGrantRole");
-pub(crate) const USER_REVOKE_ROLE: Rpc<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse> =
-    Rpc::write("/etcdserverpb.Auth/UserRevokeRole");
-pub(crate) const ROLE_ADD: Rpc<AuthRoleAddRequest, AuthRoleAddResponse> =
-    Rpc::write("/etcdserverpb.Auth/RoleAdd");
-pub(crate) const ROLE_DELETE: Rpc<AuthRoleDeleteRequest, AuthRoleDeleteResponse> =
-    Rpc::write("/etcdserverpb.Auth/RoleDelete");
-pub(crate) const ROLE_GET: Rpc<AuthRoleGetRequest, AuthRoleGetResponse> =
-    Rpc::read("/etcdserverpb.Auth/RoleGet");
-pub(crate) const ROLE_LIST: Rpc<AuthRoleListRequest, AuthRoleListResponse> =
-    Rpc::read("/etcdserverpb.Auth/RoleList");
-pub(crate) const ROLE_GRANT_PERMISSION: Rpc<
-    AuthRoleGrantPermissionRequest,
-    AuthRoleGrantPermissionResponse,
-> = Rpc::write("/etcdserverpb.Auth/RoleGrantPermission");
-pub(crate) const ROLE_REVOKE_PERMISSION: Rpc<
-    AuthRoleRevokePermissionRequest,
-    AuthRoleRevokePermissionResponse,
-> = Rpc::write("/etcdserverpb.Auth/RoleRevokePermission");
-pub(crate) const SNAPSHOT_WITH_AUTHORS: Rpc<SnapshotRequest, SnapshotResponse> =
-    Rpc::read("/keystead.history.History/Snapshot");
-pub(crate) const CHANGES: Rpc<ChangesRequest, Batch> =
-    Rpc::read("/keystead.replication.Replication/Changes");
+rpcs! {
+    RANGE = Read "/etcdserverpb.KV/Range" (RangeRequest) -> RangeResponse;
+    RANGE_STREAM = Read "/etcdserverpb.KV/RangeStream" (RangeRequest) -> RangeStreamResponse;
+    PUT = Write "/etcdserverpb.KV/Put" (PutRequest) -> PutResponse;
+    DELETE_RANGE = Write "/etcdserverpb.KV/DeleteRange" (DeleteRangeRequest) -> DeleteRangeResponse;
+    TXN = Write "/etcdserverpb.KV/Txn" (TxnRequest) -> TxnResponse;
+    TXN_WITH_READS = WriteWithReads "/etcdserverpb.KV/Txn" (TxnRequest) -> TxnResponse;
+    /// A transaction whose operations, including nested ones, only read.
+    READ_TXN = Read "/etcdserverpb.KV/Txn" (TxnRequest) -> TxnResponse;
+    COMPACT = Write "/etcdserverpb.KV/Compact" (CompactionRequest) -> CompactionResponse;
+    LEASE_GRANT = Write "/etcdserverpb.Lease/LeaseGrant" (LeaseGrantRequest) -> LeaseGrantResponse;
+    LEASE_REVOKE = Write "/etcdserverpb.Lease/LeaseRevoke" (LeaseRevokeRequest) -> LeaseRevokeResponse;
+    /// Renewing a lease twice has the same effect as once, so it may be repeated.
+    LEASE_KEEP_ALIVE = Read "/etcdserverpb.Lease/LeaseKeepAlive" (LeaseKeepAliveRequest) -> LeaseKeepAliveResponse;
+    LEASE_TIME_TO_LIVE = Read "/etcdserverpb.Lease/LeaseTimeToLive" (LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
+    LEASE_LEASES = Read "/etcdserverpb.Lease/LeaseLeases" (LeaseLeasesRequest) -> LeaseLeasesResponse;
+    WATCH = Read "/etcdserverpb.Watch/Watch" (WatchRequest) -> WatchResponse;
+    MEMBER_LIST = Read "/etcdserverpb.Cluster/MemberList" (MemberListRequest) -> MemberListResponse;
+    MEMBER_ADD = Write "/etcdserverpb.Cluster/MemberAdd" (MemberAddRequest) -> MemberAddResponse;
+    MEMBER_REMOVE = Write "/etcdserverpb.Cluster/MemberRemove" (MemberRemoveRequest) -> MemberRemoveResponse;
+    MEMBER_UPDATE = Write "/etcdserverpb.Cluster/MemberUpdate" (MemberUpdateRequest) -> MemberUpdateResponse;
+    MEMBER_PROMOTE = Promotion "/etcdserverpb.Cluster/MemberPromote" (MemberPromoteRequest) -> MemberPromoteResponse;
+    STATUS = Read "/etcdserverpb.Maintenance/Status" (StatusRequest) -> StatusResponse;
+    /// An alarm request that only lists alarms.
+    ALARMS = Read "/etcdserverpb.Maintenance/Alarm" (AlarmRequest) -> AlarmResponse;
+    DISARM = Write "/etcdserverpb.Maintenance/Alarm" (AlarmRequest) -> AlarmResponse;
+    DEFRAGMENT = Write "/etcdserverpb.Maintenance/Defragment" (DefragmentRequest) -> DefragmentResponse;
+    HASH_KV = Read "/etcdserverpb.Maintenance/HashKV" (HashKvRequest) -> HashKvResponse;
+    SNAPSHOT = Read "/etcdserverpb.Maintenance/Snapshot" (SnapshotRequest) -> SnapshotResponse;
+    MOVE_LEADER = Write "/etcdserverpb.Maintenance/MoveLeader" (MoveLeaderRequest) -> MoveLeaderResponse;
+    DOWNGRADE = Write "/etcdserverpb.Maintenance/Downgrade" (DowngradeRequest) -> DowngradeResponse;
+    VALIDATE_DOWNGRADE = Read "/etcdserverpb.Maintenance/Downgrade" (DowngradeRequest) -> DowngradeResponse;
+    /// The call creates a token and changes nothing else, so it may be repeated.
+    AUTHENTICATE = Read "/etcdserverpb.Auth/Authenticate" (AuthenticateRequest) -> AuthenticateResponse;
+    AUTH_ENABLE = Write "/etcdserverpb.Auth/AuthEnable" (AuthEnableRequest) -> AuthEnableResponse;
+    AUTH_DISABLE = Write "/etcdserverpb.Auth/AuthDisable" (AuthDisableRequest) -> AuthDisableResponse;
+    AUTH_STATUS = Read "/etcdserverpb.Auth/AuthStatus" (AuthStatusRequest) -> AuthStatusResponse;
+    USER_ADD = Write "/etcdserverpb.Auth/UserAdd" (AuthUserAddRequest) -> AuthUserAddResponse;
+    USER_DELETE = Write "/etcdserverpb.Auth/UserDelete" (AuthUserDeleteRequest) -> AuthUserDeleteResponse;
+    USER_GET = Read "/etcdserverpb.Auth/UserGet" (AuthUserGetRequest) -> AuthUserGetResponse;
+    USER_LIST = Read "/etcdserverpb.Auth/UserList" (AuthUserListRequest) -> AuthUserListResponse;
+    USER_CHANGE_PASSWORD = Write "/etcdserverpb.Auth/UserChangePassword" (AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse;
+    USER_GRANT_ROLE = Write "/etcdserverpb.Auth/UserGrantRole" (AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
+    USER_REVOKE_ROLE = Write "/etcdserverpb.Auth/UserRevokeRole" (AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse;
+    ROLE_ADD = Write "/etcdserverpb.Auth/RoleAdd" (AuthRoleAddRequest) -> AuthRoleAddResponse;
+    ROLE_DELETE = Write "/etcdserverpb.Auth/RoleDelete" (AuthRoleDeleteRequest) -> AuthRoleDeleteResponse;
+    ROLE_GET = Read "/etcdserverpb.Auth/RoleGet" (AuthRoleGetRequest) -> AuthRoleGetResponse;
+    ROLE_LIST = Read "/etcdserverpb.Auth/RoleList" (AuthRoleListRequest) -> AuthRoleListResponse;
+    ROLE_GRANT_PERMISSION = Write "/etcdserverpb.Auth/RoleGrantPermission" (AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse;
+    ROLE_REVOKE_PERMISSION = Write "/etcdserverpb.Auth/RoleRevokePermission" (AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
+    SNAPSHOT_WITH_AUTHORS = Read "/keystead.history.History/Snapshot" (SnapshotRequest) -> SnapshotResponse;
+    CHANGES = Read "/keystead.replication.Replication/Changes" (ChangesRequest) -> Batch;
+}

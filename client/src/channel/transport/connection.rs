@@ -146,7 +146,7 @@ impl Connection {
         };
         let request = Bytes::from_static(&[0; frame::PREFIX_BYTES]);
         let response = self.unary(&head, request, &mut false, None).await;
-        matches!(response, Ok(_) | Err(Failure::Status { .. }))
+        matches!(response, Ok(_) | Err(Failure::Status(..)))
     }
 
     /// Closes the connection, which fails its calls and streams.
@@ -327,10 +327,7 @@ impl Responses {
             }
             match &mut self.state {
                 ResponseState::Waiting(response) => {
-                    let (head, body) = response
-                        .await
-                        .map_err(|error| Failure::of_stream(&error))?
-                        .into_parts();
+                    let (head, body) = response.await?.into_parts();
                     if let Some(status) = frame::status(&head.headers) {
                         self.state = ResponseState::Ended;
                         status?;
@@ -343,7 +340,7 @@ impl Responses {
                 ResponseState::Flowing(body) => {
                     match poll_fn(|context| body.poll_data(context)).await {
                         Some(chunk) => {
-                            let chunk = chunk.map_err(|error| Failure::of_stream(&error))?;
+                            let chunk = chunk?;
                             // Flow control: data that the caller does not read keeps the window
                             // closed, which stops this stream and no others.
                             let _ = body.flow_control().release_capacity(chunk.len());
@@ -353,9 +350,7 @@ impl Responses {
                             }
                         }
                         None => {
-                            let trailers = poll_fn(|context| body.poll_trailers(context))
-                                .await
-                                .map_err(|error| Failure::of_stream(&error))?;
+                            let trailers = poll_fn(|context| body.poll_trailers(context)).await?;
                             trailers
                                 .as_ref()
                                 .and_then(frame::status)

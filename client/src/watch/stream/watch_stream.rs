@@ -583,7 +583,7 @@ impl WatchStream {
             });
         } else {
             let (code, message) = reason(&response.cancel_reason, response.created);
-            let error = stream.responses.refusal(Failure::Status { code, message });
+            let error = stream.responses.refusal(Failure::Status(code, message));
             if is_transient(&error) {
                 return Some(End::Broken(error));
             }
