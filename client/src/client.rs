@@ -207,22 +207,18 @@ impl Client {
     /// need a runtime that runs all the time. A second connection that the calls earn stays open
     /// until the runtime is dropped.
     #[doc(hidden)]
-    pub fn for_waiting_thread(self) -> Client {
-        Client {
-            channel: self.channel.for_waiting_thread(),
-            ..self
-        }
+    pub fn for_waiting_thread(mut self) -> Client {
+        self.channel.is_for_waiting_thread = true;
+        self
     }
 
     /// The same client, whose deadline limits only silence: a response may take as long as its
     /// bytes keep arriving.
     #[doc(hidden)]
     #[must_use]
-    pub fn timing_silence(self) -> Client {
-        Client {
-            channel: self.channel.timing_silence(),
-            ..self
-        }
+    pub fn timing_silence(mut self) -> Client {
+        self.channel.times_silence = true;
+        self
     }
 
     /// The same client for data of any size. The default deadline then limits only silence; any
@@ -244,7 +240,7 @@ impl Client {
     /// that limits only silence. Nothing that outlives the call may keep this client.
     pub(crate) fn for_one_call(&self) -> Client {
         let mut client = self.clone();
-        if !client.channel.times_silence() && self.shared_deadline.is_none() {
+        if !client.channel.times_silence && self.shared_deadline.is_none() {
             client.shared_deadline = Some(deadline::after(self.call.deadline));
         }
         client
@@ -285,7 +281,7 @@ impl Client {
     }
 
     pub(crate) fn tasks(&self) -> &Tasks {
-        self.channel.tasks()
+        &self.channel.balancer.tasks
     }
 
     pub(crate) fn settings(&self) -> &Settings {

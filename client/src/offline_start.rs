@@ -40,7 +40,7 @@ impl Client {
         tokio::select! {
             biased;
             started = start => started,
-            error = self.channel().outage(), if self.starts_offline => Err(error),
+            error = self.channel().balancer.outage(), if self.starts_offline => Err(error),
         }
     }
 }

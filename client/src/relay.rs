@@ -75,7 +75,7 @@ impl Relay {
     /// # Errors
     /// No endpoint could be reached, or the client's password was refused.
     pub async fn watch(&self) -> Result<RelayedWatch> {
-        self.channel.pin();
+        self.channel.balancer.pin();
         let (requests, responses) = self.channel.open(&rpc::WATCH, &self.options).await?;
         Ok(RelayedWatch {
             requests,
@@ -88,7 +88,7 @@ impl Relay {
     /// # Errors
     /// See [`Relay::watch`].
     pub async fn changes(&self, request: &ChangesRequest) -> Result<RelayedChanges> {
-        self.channel.pin();
+        self.channel.balancer.pin();
         let (mut requests, batches) = self.channel.open(&rpc::CHANGES, &self.options).await?;
         requests.send(request);
         requests.finish();

@@ -61,7 +61,7 @@ impl Client {
     /// Later calls and open watches fail with `Closed`, and running calls continue. Sessions are no
     /// longer renewed, so they are lost and their leases expire after the TTL.
     pub fn close(&self) {
-        self.channel().close();
+        self.channel().balancer.close();
         self.watches().close();
     }
 }

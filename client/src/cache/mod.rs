@@ -365,7 +365,7 @@ impl Cache {
     /// Waits for the keys. The default deadline ends that wait only if they have stopped arriving.
     async fn first_load(&self) -> Result<()> {
         let loaded = self.with_deadline(self.0.wait(|_| true)).await;
-        if loaded.is_ok() || !self.0.client.for_bulk_reads().channel().times_silence() {
+        if loaded.is_ok() || !self.0.client.for_bulk_reads().channel().times_silence {
             return loaded.map(drop);
         }
         let contents = self.0.reflector.contents();

@@ -72,7 +72,7 @@ impl Store for Client {
     }
 
     fn is_untrusted(&self) -> bool {
-        self.channel().is_untrusted()
+        self.channel().balancer.is_untrusted()
     }
 
     fn process(&self) -> Process {

@@ -215,7 +215,7 @@ impl Scanner {
         };
         let namespace = client.keys();
         let limit = client.call_options().deadline;
-        let part = match client.channel().times_silence() {
+        let part = match client.channel().times_silence {
             true => parts.next_within(limit).await,
             // A silent stream leaves time for a page.
             false => timeout(limit, parts.next_within(limit / 2))

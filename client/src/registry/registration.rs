@@ -197,7 +197,7 @@ impl Client {
             .and_then(|it| it.clone());
         match started.ok_or_else(|| session_lost(Loss::Revoked))? {
             Err(cause) if self.starts_offline && !is_rejection(&cause) => {
-                self.channel().report_offline_start(&cause)
+                self.channel().balancer.report_offline_start(&cause.message)
             }
             started => started?,
         }

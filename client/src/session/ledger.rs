@@ -66,7 +66,7 @@ impl Ledger {
     }
 
     fn obligation(self: &Arc<Self>, kind: &watch::Sender<()>) -> Obligation {
-        let executor = self.channel.tasks().executor();
+        let executor = self.channel.balancer.tasks.executor();
         self.registered
             .call_once(|| executor.register(Arc::<Self>::downgrade(self)));
         Box::new((self.clone(), kind.subscribe()))
@@ -128,7 +128,7 @@ impl Ledger {
     async fn unreachable(&self) {
         loop {
             sleep(REACHABILITY_CHECK).await;
-            if !self.channel.is_reachable().await {
+            if !self.channel.balancer.is_reachable().await {
                 return;
             }
         }

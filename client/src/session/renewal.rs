@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
 use super::renewal_link::{Event, Link, PendingRenewal};
-use crate::channel::{Channel, Demand};
+use crate::channel::{Channel, Demand, Need};
 use crate::error::is_refusal;
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
@@ -67,7 +67,7 @@ impl KeepaliveStreams {
     /// Keeps a lease alive until the returned guard is dropped.
     pub(crate) fn keep(self: &Arc<Self>, validity: Arc<LeaseValidity>) -> KeepaliveGuard {
         let lease = validity.lease();
-        let demand = self.channel.support_session(validity.ttl());
+        let demand = self.channel.balancer.demand(Need::Session(validity.ttl()));
         let mut streams = self.streams.lock();
         let index = streams
             .iter()
@@ -100,7 +100,8 @@ impl KeepaliveStreams {
             link: Link::new(self.channel.clone(), self.options),
         };
         self.channel
-            .tasks()
+            .balancer
+            .tasks
             .spawn(task.run(self.channel.clone(), receiver));
         Stream { orders, leases: 0 }
     }
@@ -146,7 +147,7 @@ impl Task {
             let now = BootInstant::now();
             if now >= wake {
                 if self.leases.values().any(|entry| entry.next <= now) {
-                    channel.probes().notify_waiters();
+                    channel.balancer.probes.notify_waiters();
                 }
                 wake = self.check(now);
             }
@@ -160,7 +161,7 @@ impl Task {
                     None => return,
                 },
                 event = self.link.event() => wake = wake.min(self.handle_event(event)),
-                () = channel.probes().notified() => wake = self.renew_early(),
+                () = channel.balancer.probes.notified() => wake = self.renew_early(),
                 () = sleep(now.until(wake)) => {}
             }
         }

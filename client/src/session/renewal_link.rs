@@ -106,7 +106,7 @@ impl Link {
     /// Drops the streams if the client was closed, so that its leases expire. Returns whether it
     /// was.
     pub(super) fn close_with_client(&mut self) -> bool {
-        let is_closed = self.channel.is_closed();
+        let is_closed = self.channel.balancer.is_closed();
         if is_closed {
             (self.current, self.late) = (Current::Closed(None), Vec::new());
         }

@@ -100,7 +100,10 @@ impl Sessions {
     ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
         Box::pin(async move {
             channel.admit()?;
-            let started = channel.tasks().spawn(self.granting(channel, call, ttl));
+            let started = channel
+                .balancer
+                .tasks
+                .spawn(self.granting(channel, call, ttl));
             started.await.ok().flatten().ok_or_else(closed)?
         })
     }
@@ -117,14 +120,14 @@ impl Sessions {
 
         Box::pin(async move {
             let (granted, sent) = fresh_lease(&channel, call, ttl).await?;
-            let sink = channel.sink().clone();
+            let sink = channel.balancer.dialler.sink.clone();
             let validity = LeaseValidity::new(
                 granted.id,
                 ttl_duration(granted.ttl),
                 sent,
                 granted.header.into(),
                 sink,
-                channel.counters().clone(),
+                channel.balancer.counters.clone(),
             );
             let validity = Arc::new(validity);
 
@@ -220,7 +223,7 @@ impl Sessions {
     ) {
         let granting = self.granting(channel, call, ttl_duration(key.0));
         let sessions = Arc::downgrade(self);
-        channel.tasks().spawn(async move {
+        channel.balancer.tasks.spawn(async move {
             let began = Instant::now();
             let result = granting.await;
             let Some(sessions) = sessions.upgrade() else {
@@ -294,7 +297,7 @@ async fn fresh_lease(
     };
     let deadline = deadline::after(call.deadline);
     for attempt in 1..=GRANT_ATTEMPTS {
-        if !channel.times_silence() {
+        if !channel.times_silence {
             call.deadline = deadline::left(deadline);
         }
         let sent = BootInstant::now();

@@ -75,7 +75,7 @@ impl SessionHandle {
             client: Some(client),
         };
 
-        channel.tasks().spawn(async move {
+        channel.balancer.tasks.spawn(async move {
             task.run(receiver).await;
             drop(keepalive);
         });
@@ -235,7 +235,7 @@ impl Task {
             && let Some(client) = self.client.take()
         {
             let (channel, options) = (self.channel.clone(), self.options);
-            self.channel.tasks().spawn(async move {
+            self.channel.balancer.tasks.spawn(async move {
                 let mut failures = 1_u32;
                 loop {
                     sleep(ATTEMPTS.after(failures)).await;

@@ -282,7 +282,10 @@ impl Watcher {
             return Err(cause);
         }
         self.keep_retrying(&cause)?;
-        self.client.channel().report_offline_start(&cause);
+        self.client
+            .channel()
+            .balancer
+            .report_offline_start(&cause.message);
         Ok(())
     }
 

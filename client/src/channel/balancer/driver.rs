@@ -4,7 +4,6 @@
 //! no other. Those that can last hold only a weak reference, and so end with their client.
 
 use std::io;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
@@ -12,53 +11,64 @@ use std::time::SystemTime;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::outage::{Setback, Success};
+use super::outage::Success;
 use super::{Balancer, BalancerState, Task};
-use crate::channel::endpoint::address::Address;
 use crate::channel::policy::{Action, Closure, Event, Id, PATIENCE, State, Unreachable};
-use crate::channel::transport::connection::Connection;
-use crate::telemetry::{self, ConnectionEvent};
+use crate::channel::transport::connection::{Connection, Head};
+use crate::channel::{Address, Failure};
+use crate::mutex::MutexGuard;
 
 impl Balancer {
     pub(in crate::channel) fn handle(self: &Arc<Self>, event: Event) {
-        self.handle_after(|_| (), event);
+        self.handle_locked(self.state.lock(), event);
     }
 
-    /// Runs `prepare` under the same lock.
-    fn handle_after(self: &Arc<Self>, prepare: impl FnOnce(&mut BalancerState), event: Event) {
-        let mut state = self.state.lock();
+    pub(super) fn handle_locked(
+        self: &Arc<Self>,
+        mut state: MutexGuard<BalancerState>,
+        event: Event,
+    ) {
         if state.closed.is_some() {
             return;
         }
-        prepare(&mut state);
         let before = state.policy.active();
         let may_end_turn = matches!(event, Event::Tick | Event::DialFailed(..));
 
-        let ended = state
-            .connections
-            .iter()
-            .filter_map(|(id, it)| Some(Event::Closed(*id, closure(it)?)));
-        let mut events = Vec::from_iter(ended);
+        let closed = |it: &Arc<Connection>| Some(Event::Closed(it.id, it.state().closure?));
+        let mut events = Vec::from_iter(state.connections.values().filter_map(closed));
         // A fault is only a symptom of its connection's end, while a response has preceded that.
-        let index = if matches!(event, Event::Failed(..)) {
-            events.len()
-        } else {
-            0
-        };
-        events.insert(index, event);
+        match event {
+            Event::Failed(..) => events.push(event),
+            _ => events.insert(0, event),
+        }
         let mut overdue = Vec::new();
         for event in events {
             for action in state.policy.handle(event, Instant::now()) {
-                self.perform(&mut state, action, &mut overdue);
+                let this = Arc::downgrade(self);
+                let connection = |id| state.connections[&id].clone();
+                let task = match action {
+                    Action::List => (Id::NONE, self.spawn(self.clone().list())),
+                    Action::Dial(id, address) => (id, self.spawn(dial(this, id, address))),
+                    Action::Ping(id) => (id, self.spawn(ping(this, connection(id)))),
+                    Action::Probe(id) => (id, self.spawn(probe(this, connection(id)))),
+                    Action::ReportTimeout(address, cause) => {
+                        overdue.push((address, cause));
+                        continue;
+                    }
+                    Action::Close(id) => {
+                        state.connections.remove(&id);
+                        state.tasks.retain(|(of, _)| *of != id);
+                        continue;
+                    }
+                };
+                state.tasks.retain(|(_, it)| !it.0.is_finished());
+                state.tasks.push(task);
             }
         }
 
         self.set_timer(&mut state);
-        for (id, connection) in &state.connections {
-            connection.set_last_resort(!state.policy.is_connected());
-            connection
-                .is_settled
-                .store(state.policy.is_settled(*id), Relaxed);
+        for connection in state.connections.values() {
+            connection.state().is_last_resort = !state.policy.is_connected();
         }
         let has_changed = state.policy.active() != before;
         if has_changed {
@@ -68,62 +78,24 @@ impl Balancer {
 
         for (address, cause) in overdue {
             let text = format!("no response within {:?}", self.dial_timeout.timeout());
-            self.record_dial_failure(
-                &address,
-                cause,
-                &io::Error::new(io::ErrorKind::TimedOut, text),
-            );
+            let error = io::Error::new(io::ErrorKind::TimedOut, text);
+            self.record_dial_failure(&address, cause, &error);
         }
         if has_changed || may_end_turn {
             self.changed.notify_waiters();
         }
     }
 
-    fn perform(
-        self: &Arc<Self>,
-        state: &mut BalancerState,
-        action: Action,
-        overdue: &mut Vec<(Address, Unreachable)>,
-    ) {
-        let this = Arc::downgrade(self);
-        let task = match action {
-            Action::List => (None, self.spawn(self.clone().list())),
-            Action::Dial(id, address) => (Some(id), self.spawn(run_connection(this, id, address))),
-            Action::Ping(id) => (
-                Some(id),
-                self.spawn(ping(this, id, state.connections[&id].clone())),
-            ),
-            Action::Probe(id) => {
-                state.connections[&id].is_spare.store(true, Relaxed);
-                let probe = (self.prober)(self.clone(), state.connections[&id].clone());
-                let report = async move { tell(&this, Event::Probed(id, probe.await)) };
-                (
-                    Some(id),
-                    self.spawn(async move { timeout(PATIENCE, report).await }),
-                )
-            }
-            Action::ReportTimeout(address, cause) => return overdue.push((address, cause)),
-            Action::Close(id) => {
-                state.connections.remove(&id);
-                return state.tasks.retain(|(of, _)| *of != Some(id));
-            }
-        };
-        state.tasks.retain(|(_, it)| !it.0.is_finished());
-        state.tasks.push(task);
-    }
-
     fn set_timer(self: &Arc<Self>, state: &mut BalancerState) {
-        let due = state.policy.next_tick();
-        state
-            .timer
-            .take_if(|(time, task)| Some(*time) != due || task.0.is_finished());
-        if let Some(time) = due.filter(|_| state.timer.is_none()) {
+        let (due, timer) = (state.policy.next_tick, &mut state.timer);
+        timer.take_if(|(time, task)| Some(*time) != due || task.0.is_finished());
+        if let Some(time) = due.filter(|_| timer.is_none()) {
             let this = Arc::downgrade(self);
             let tick = self.spawn(async move {
                 sleep_until(time).await;
-                tell(&this, Event::Tick);
+                tell(&this, Event::Tick)
             });
-            state.timer = Some((time, tick));
+            *timer = Some((time, tick));
         }
     }
 
@@ -133,18 +105,15 @@ impl Balancer {
         if active.map(|(id, _)| id) != before.map(|(id, _)| id) {
             state.moves += 1;
             state.drop_additional_connections();
-            state
-                .active()
-                .inspect(|it| it.is_spare.store(false, Relaxed));
+            state.active().inspect(|it| it.state().is_spare = false);
         }
         let Some((id, State::Ready | State::Serving)) = active else {
             return state.callers.drop_connections();
         };
 
         state.connected_since.get_or_insert_with(SystemTime::now);
-        let previous = state
-            .latest
-            .replace((id, state.connections[&id].name().to_owned()));
+        let endpoint = state.connections[&id].name().to_owned();
+        let previous = state.latest.replace((id, endpoint));
         if previous.is_some_and(|(it, _)| it != id && before != Some((it, State::Serving))) {
             self.counters.reconnections.fetch_add(1, Relaxed);
         }
@@ -153,114 +122,87 @@ impl Balancer {
     /// Without an I/O thread, as in the command line or after the exit has begun, the task runs on
     /// the caller's runtime.
     pub(super) fn spawn(&self, task: impl Future<Output: Send> + Send + 'static) -> Task {
-        let executor = self.tasks.executor();
-        let runtime = executor
-            .io_thread()
-            .cloned()
-            .or_else(|| Handle::try_current().ok());
-        Task(
-            runtime
-                .as_ref()
-                .unwrap_or(executor.runtime())
-                .spawn(task)
-                .abort_handle(),
-        )
+        let (executor, current) = (self.tasks.executor(), Handle::try_current().ok());
+        let runtime = executor.io_thread().or(current.as_ref());
+        let runtime = runtime.unwrap_or(executor.runtime());
+        Task(runtime.spawn(task).abort_handle())
     }
 
     /// Ends a dial. If a connection works, it was only for upkeep, and is no setback.
-    pub(super) fn fail_dial(
-        self: &Arc<Self>,
-        id: Id,
-        address: &Address,
-        cause: Unreachable,
-        error: &io::Error,
-    ) {
+    pub(super) fn fail_dial(self: &Arc<Self>, id: Id, cause: Unreachable, error: &io::Error) {
+        let address = self.read(|it| it.dialled(id).cloned());
         self.handle(Event::DialFailed(id, cause));
-        if !self.read(|it| it.is_connected()) {
-            self.record_dial_failure(address, cause, error);
+        if let Some(address) = address.filter(|_| !self.read(|it| it.is_connected())) {
+            self.record_dial_failure(&address, cause, error);
         }
-    }
-
-    fn record_dial_failure(&self, address: &Address, cause: Unreachable, error: &io::Error) {
-        let text = format!("connect to {address}: {error}");
-        tracing::debug!(%text, address = ?address.resolved, "could not connect");
-        telemetry::connection(
-            &self.dialler.sink,
-            address.name(),
-            ConnectionEvent::DialFailed,
-            &text,
-        );
-        if cause == Unreachable::Handshake && error.kind() != io::ErrorKind::TimedOut {
-            self.report_failed_handshake(&text);
-        }
-
-        let setback = match cause {
-            Unreachable::ClosedPort => Setback::ClosedPort,
-            _ => Setback::of_dial(error),
-        };
-        let explains = self.read(|it| it.endpoints().is_explained_by(address, cause));
-        self.record_setback(address.name(), setback, explains.then_some(text));
     }
 }
 
 /// Dials, and then waits for the end of the connection.
-async fn run_connection(this: Weak<Balancer>, id: Id, endpoint: Address) -> Option<()> {
+async fn dial(this: Weak<Balancer>, id: Id, endpoint: Address) -> Option<()> {
     let (address, fallbacks) = this.upgrade()?.resolve_host(id, endpoint).await?;
-    let (dialler, is_accepted) = (this.upgrade()?.dialler.clone(), AtomicBool::new(false));
+    let (dialler, mut is_accepted) = (this.upgrade()?.dialler.clone(), false);
     let accepted = || {
-        is_accepted.store(true, Relaxed);
+        is_accepted = true;
         tell(&this, Event::Accepted(id));
     };
-    let (dialled, balancer) = (dialler.dial(&address, accepted).await, this.upgrade()?);
+    let (dialled, balancer) = (dialler.dial(id, &address, accepted).await, this.upgrade()?);
 
     let fail = |error: io::Error| {
         let cause = match error.kind() {
-            _ if is_accepted.load(Relaxed) => Unreachable::Handshake,
+            _ if is_accepted => Unreachable::Handshake,
             // The second is a socket file that does not exist.
             io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Unreachable::ClosedPort,
             _ => Unreachable::NoRoute,
         };
-        balancer.fail_dial(id, &address, cause, &error);
+        balancer.fail_dial(id, cause, &error);
     };
-    let connection = Arc::new(dialled.map_err(fail).ok()?);
+    let connection = dialled.map_err(fail).ok()?;
     tracing::debug!(endpoint = %address, "connected");
-    balancer.confirm(&connection, fallbacks);
+    for fallback in fallbacks {
+        let recheck = balancer.lookups.clone().recheck(fallback, &connection);
+        balancer.tasks.spawn(recheck);
+    }
 
-    let closed = connection.closed();
-    let add = |state: &mut BalancerState| {
-        if state.policy.dialled(id).is_some() {
-            state.connections.insert(id, connection);
-        }
-    };
-    balancer.handle_after(add, Event::Connected(id));
+    let activity = connection.activity.clone();
+    {
+        let mut state = balancer.state.lock();
+        state
+            .policy
+            .dialled(id)
+            .filter(|_| state.closed.is_none())?;
+        state.connections.insert(id, connection);
+        balancer.handle_locked(state, Event::Connected(id));
+    }
     balancer.record_success(Success::Dial);
     balancer.prefetch_hosts();
     drop(balancer);
 
-    closed.await;
-    tell(&this, Event::Tick);
-    Some(())
+    activity.closed().await;
+    tell(&this, Event::Tick)
 }
 
-async fn ping(this: Weak<Balancer>, id: Id, connection: Arc<Connection>) {
-    match timeout(PATIENCE, connection.responds()).await {
-        Ok(true) => tell(&this, Event::Ponged(id)),
-        Ok(false) | Err(_) => tell(&this, Event::Closed(id, Closure::Broken)),
+/// Any response to a health check counts, even an error. An HTTP/2 ping would not do, because etcd
+/// closes connections that ping while they are idle.
+async fn ping(this: Weak<Balancer>, connection: Arc<Connection>) -> Option<()> {
+    let head = Head::new("/grpc.health.v1.Health/Check", false);
+    match timeout(PATIENCE, connection.ask(&head)).await {
+        Ok(Ok(_) | Err(Failure::Status(..))) => tell(&this, Event::Ponged(connection.id)),
+        _ => tell(&this, Event::Closed(connection.id, Closure::Broken)),
     }
 }
 
-fn tell(balancer: &Weak<Balancer>, event: Event) {
-    if let Some(balancer) = balancer.upgrade() {
-        balancer.handle(event);
+/// The connection is marked at once, so that the mark is cleared if it becomes the active one.
+fn probe(this: Weak<Balancer>, connection: Arc<Connection>) -> impl Future<Output = Option<()>> {
+    connection.state().is_spare = true;
+    async move {
+        let (balancer, id) = (this.upgrade()?, connection.id);
+        let probe = timeout(PATIENCE, (balancer.prober)(balancer.clone(), connection));
+        tell(&this, Event::Probed(id, probe.await.ok()?))
     }
 }
 
-/// `None` while it is open.
-fn closure(connection: &Connection) -> Option<Closure> {
-    match connection {
-        it if it.is_open() => None,
-        it if it.is_retired() => Some(Closure::Retired),
-        it if it.has_ended_in_use() => Some(Closure::Broken),
-        _ => Some(Closure::Idle),
-    }
+/// `None` if the client is gone.
+fn tell(balancer: &Weak<Balancer>, event: Event) -> Option<()> {
+    balancer.upgrade().map(|it| it.handle(event))
 }

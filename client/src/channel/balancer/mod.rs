@@ -15,31 +15,23 @@ mod status;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use self::lookups::Lookups;
 use self::outage::{Setback, Streak};
 use self::second::Callers;
-use super::Boxed;
-use super::endpoint::address::Address;
-use super::endpoint::seeds::Seeds;
-use super::endpoint::srv::Srv;
-use super::grpc::failure::Failure;
+use super::endpoint::{seeds::Seeds, srv::Srv};
 use super::grpc::routes::Routes;
-use super::policy::{
-    Event, Fault, HEDGE_DELAY, Id, Member, Need, Policy, Probe, Proof, STABLE_AGE, State,
-};
-use super::transport::connection::Connection;
-use super::transport::dial::Dialler;
+use super::policy::{Endpoints, Event, Fault, Id, Need, Policy, Probe, STABLE_AGE, State};
+use super::task::{Task, until};
+use super::transport::{connection::Connection, dial::Dialler};
+use super::{Address, Boxed, Failure};
 use crate::background::Tasks;
 use crate::connection_status::Counters;
-use crate::deadline::capped;
+use crate::error::Result;
 use crate::mutex::Mutex;
 use crate::profile::LiveProfile;
 use crate::settings::{DialTimeout, Settings};
@@ -48,9 +40,6 @@ use crate::telemetry::{self, ConnectionEvent};
 /// Probes a connection. The balancer cannot do that by itself, because it may need a login.
 pub(super) type Prober =
     Box<dyn Fn(Arc<Balancer>, Arc<Connection>) -> Boxed<'static, Probe> + Send + Sync>;
-
-/// Whether a wait for a connection ends with the cause of the streak.
-type GivesUp = fn(&Balancer, &BalancerState, &Streak) -> bool;
 
 pub(crate) struct Balancer {
     state: Mutex<BalancerState>,
@@ -65,21 +54,21 @@ pub(crate) struct Balancer {
     wait_for_server: bool,
     prober: Prober,
     created: SystemTime,
-    /// Whether the state has a streak, so that a successful call takes no lock.
-    has_streak: AtomicBool,
-    was_served: AtomicBool,
-    pub(super) dialler: Arc<Dialler>,
-    pub(super) counters: Arc<Counters>,
-    pub(super) probes: Notify,
     pub(super) routes: Routes,
-    pub(super) tasks: Tasks,
+    pub dialler: Arc<Dialler>,
+    pub counters: Arc<Counters>,
+    /// Notified just before a silent stream is probed or a lease is renewed, so that both can leave
+    /// in the same write.
+    pub probes: Notify,
+    /// The client's background tasks.
+    pub tasks: Tasks,
 }
 
 struct BalancerState {
     policy: Policy,
     connections: BTreeMap<Id, Arc<Connection>>,
     /// Each works for a dial or a connection, or else lists the endpoints.
-    tasks: Vec<(Option<Id>, Task)>,
+    tasks: Vec<(Id, Task)>,
     timer: Option<(Instant, Task)>,
     callers: Callers,
     overflow: Vec<Arc<Connection>>,
@@ -94,20 +83,12 @@ struct BalancerState {
     /// enough.
     needs_other_cluster: bool,
     streak: Option<Streak>,
+    was_served: bool,
     /// The time of the first connection, or the end of the latest outage.
     connected_since: Option<SystemTime>,
     /// The connection that has last worked, and its endpoint.
     latest: Option<(Id, String)>,
     closed: Option<SystemTime>,
-}
-
-/// Dropping it aborts the task.
-struct Task(AbortHandle);
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 /// Tells the policy of a [`Need`] until it is dropped.
@@ -121,12 +102,11 @@ impl Drop for Demand {
 
 impl Balancer {
     /// Creates a balancer that is not connected.
-    pub(super) fn new(
-        settings: &Settings,
-        seeds: Seeds,
-        dialler: Dialler,
-        prober: Prober,
-    ) -> Balancer {
+    ///
+    /// # Errors
+    /// `InvalidArgument`: an endpoint or a certificate is not valid, or there is no endpoint.
+    pub(super) fn new(settings: &Settings, prober: Prober) -> Result<Balancer> {
+        let seeds = Seeds::parse(&settings.endpoints)?;
         let state = BalancerState {
             policy: Policy::new(seeds.addresses.clone(), settings.dial, Instant::now()),
             connections: BTreeMap::new(),
@@ -140,29 +120,27 @@ impl Balancer {
             from_member_list: false,
             needs_other_cluster: false,
             streak: None,
+            was_served: false,
             connected_since: None,
             latest: None,
             closed: None,
         };
-        let lookups = Lookups::new(settings.nameservers.clone(), capped(settings.dial.limit()));
-        Balancer {
+        Ok(Balancer {
             state: Mutex::new(state),
             changed: Notify::new(),
             seeds: Mutex::new(seeds),
             profile: settings.extras.profile.clone(),
-            lookups: Arc::new(lookups),
+            lookups: Arc::new(Lookups::new(settings)),
             dial_timeout: settings.dial,
             wait_for_server: settings.wait_for_server,
             prober,
             created: SystemTime::now(),
-            has_streak: AtomicBool::new(false),
-            was_served: AtomicBool::new(false),
-            dialler: Arc::new(dialler),
+            dialler: Arc::new(Dialler::new(settings)?),
             counters: Arc::default(),
             probes: Notify::new(),
             routes: Routes::default(),
             tasks: Tasks::new(settings.extras.executor.clone()),
-        }
+        })
     }
 
     /// Returns the active connection, or waits for one without a time limit. It does not wait
@@ -180,7 +158,12 @@ impl Balancer {
             (id, State::Suspect(fault)) if tolerated.contains(&fault) => Some(id),
             _ => policy.choose(need, has_paused),
         };
-        self.wait_for(need, choose, Self::finds_no_server).await
+        let finds_no_server = |state: &BalancerState, streak: &Streak| {
+            !self.wait_for_server
+                && state.latest.is_none()
+                && streak.has_only_closed_ports(state.endpoints())
+        };
+        self.wait_for(need, choose, finds_no_server).await
     }
 
     /// Waits for any connection.
@@ -188,48 +171,35 @@ impl Balancer {
     /// # Errors
     /// The failure of the last endpoint, in an outage.
     pub(super) async fn connect(self: &Arc<Self>) -> Result<(), Failure> {
-        self.wait_for(Need::Call, responding, Self::cannot_connect)
-            .await
-            .map(drop)
+        let has_tried_enough =
+            |it: &Streak| it.ends_connect(self.wait_for_server, self.dial_timeout);
+        self.reach(has_tried_enough).await?;
+        // Applications rely on a client being connected as soon as `connect` has returned.
+        self.state.lock().was_served = true;
+        Ok(())
     }
 
     /// Whether there is a connection, or one round of dials makes one.
-    pub(super) async fn is_reachable(self: &Arc<Self>) -> bool {
-        let gives_up: GivesUp = |_, state, _| state.policy.endpoints().are_all_unreachable();
-        self.wait_for(Need::Call, responding, gives_up)
-            .await
-            .is_ok()
+    pub(crate) async fn is_reachable(self: &Arc<Self>) -> bool {
+        self.reach(|_| true).await.is_ok()
+    }
+
+    /// Waits for a connection that responds, even with refusals.
+    async fn reach(self: &Arc<Self>, is_enough: impl Fn(&Streak) -> bool) -> Result<(), Failure> {
+        let choose = |policy: &Policy, _| policy.choose(Need::Call, true);
+        let reached = self.wait_for(Need::Call, choose, |state, streak| {
+            is_enough(streak) && state.endpoints().are_all_unreachable()
+        });
+        reached.await.map(drop)
     }
 
     /// Waits until the active connection is not suspect.
     pub(super) async fn sound_connection(self: &Arc<Self>, need: Need) {
-        let choose = |policy: &Policy, _| match policy.active()? {
-            (_, State::Suspect(_)) => None,
-            _ => policy.choose(need, false),
-        };
-        if self.wait_for(need, choose, |_, _, _| false).await.is_err() {
+        let choose = |policy: &Policy, _| policy.choose(need, false);
+        if self.wait_for(need, choose, |_, _| false).await.is_err() {
             // The client is closed.
             std::future::pending().await
         }
-    }
-
-    /// By default a timeout is not enough, because the next dial may reach another member.
-    fn cannot_connect(&self, state: &BalancerState, streak: &Streak) -> bool {
-        let has_tried_enough = match self.wait_for_server {
-            true => {
-                streak.is_long()
-                    || (streak.has_dial_timeout() && self.dial_timeout != DialTimeout::Default)
-            }
-            false => streak.is_long_for_a_command() || streak.has_dial_timeout(),
-        };
-        has_tried_enough && state.policy.endpoints().are_all_unreachable()
-    }
-
-    /// Whether calls fail because no server has run so far.
-    fn finds_no_server(&self, state: &BalancerState, streak: &Streak) -> bool {
-        !self.wait_for_server
-            && state.latest.is_none()
-            && streak.has_only_closed_ports(state.policy.endpoints())
     }
 
     /// Has connections made until `choose` finds one, or `gives_up` after a new setback.
@@ -237,35 +207,29 @@ impl Balancer {
         self: &Arc<Self>,
         need: Need,
         choose: impl Fn(&Policy, bool) -> Option<Id>,
-        gives_up: GivesUp,
+        gives_up: impl Fn(&BalancerState, &Streak) -> bool,
     ) -> Result<Arc<Connection>, Failure> {
-        if let Some(connection) = self.state.lock().take(|it| choose(it, false))? {
-            return Ok(connection);
+        if let Some(result) = self.state.lock().take(|it| choose(it, false)) {
+            return result;
         }
-        let (began, _demand) = (Instant::now(), self.demand(need));
-        let pause_end = began + self.read(|it| it.pause(need));
-        loop {
-            let (changed, has_paused) = (self.changed.notified(), Instant::now() >= pause_end);
-            {
-                let state = self.state.lock();
-                if let Some(connection) = state.take(|it| choose(it, has_paused))? {
-                    return Ok(connection);
-                }
-                if let Some(streak) = &state.streak
-                    && streak.latest >= began
-                    && gives_up(self, &state, streak)
-                {
-                    return Err(Failure::Unreachable(streak.cause.clone()));
-                }
-            }
-            match has_paused {
-                true => changed.await,
-                false => drop(timeout_at(pause_end, changed).await),
-            }
+        let (began, _demand) = (Some(Instant::now()), self.demand(need));
+        let check = |has_paused| {
+            let state = self.state.lock();
+            state.take(|it| choose(it, has_paused)).or_else(|| {
+                let streak = state.streak.as_ref().filter(|it| it.latest >= began)?;
+                gives_up(&state, streak).then(|| Err(Failure::Unreachable(streak.cause.clone())))
+            })
+        };
+        let pause = self.read(|it| it.pause(need));
+        if !pause.is_zero()
+            && let Ok(result) = timeout(pause, until(&self.changed, || check(false))).await
+        {
+            return result;
         }
+        until(&self.changed, || check(true)).await
     }
 
-    pub(super) fn demand(self: &Arc<Self>, need: Need) -> Demand {
+    pub(crate) fn demand(self: &Arc<Self>, need: Need) -> Demand {
         self.handle(Event::Began(need));
         Demand(self.clone(), need)
     }
@@ -274,25 +238,13 @@ impl Balancer {
         question(&self.state.lock().policy)
     }
 
-    /// Reports a response that may be news to the policy.
-    pub(super) fn responded(
-        self: &Arc<Self>,
-        connection: &Arc<Connection>,
-        proof: Proof,
-        member: Option<Member>,
-    ) {
-        connection.is_ejected.store(false, Relaxed);
-        connection.is_settled.store(true, Relaxed);
-        self.report(connection, |id| Event::Responded(id, proof, member));
-    }
-
     /// Reports a fault. Those of the other calls that have run alongside add nothing.
     pub(super) fn eject(self: &Arc<Self>, connection: &Arc<Connection>, fault: Fault, cause: &str) {
-        if connection.is_ejected.swap(true, Relaxed) {
+        if std::mem::replace(&mut connection.state().is_ejected, true) {
             return;
         }
         if connection.is_retired() {
-            if fault == Fault::Failed && connection.age() >= STABLE_AGE {
+            if fault == Fault::Failed && connection.established.elapsed() >= STABLE_AGE {
                 self.handle(Event::Stopped);
             }
             return;
@@ -300,34 +252,17 @@ impl Balancer {
 
         let mut state = self.state.lock();
         state.needs_other_cluster |= fault == Fault::WrongCluster;
-        let active = state.policy.active().filter(|_| state.uses(connection));
-        let id = state.id_of(connection).or(active.map(|(id, _)| id));
+        // The fault of an additional connection counts against the active one.
+        let active = state.active().filter(|_| state.uses(connection));
+        let id = active.unwrap_or(connection).id;
         state.overflow.retain(|it| !Arc::ptr_eq(it, connection));
-        drop(state);
-        if let Some(id) = id {
-            self.handle(Event::Failed(id, fault));
-        }
+        self.handle_locked(state, Event::Failed(id, fault));
 
-        let (setback, endpoint) = (Setback::of_fault(fault), connection.name());
-        self.record_setback(
-            endpoint,
-            setback,
-            Some(format!("{cause} (from {endpoint})")),
-        );
+        let endpoint = connection.name();
+        let cause = format!("{cause} (from {endpoint})");
+        self.record_setback(endpoint, Setback::Ejected(fault), Some(cause));
         tracing::info!(endpoint, "the endpoint failed and is ejected for a while");
         telemetry::connection(&self.dialler.sink, endpoint, ConnectionEvent::Ejected, "");
-    }
-
-    /// Passes an event on, if the policy knows the connection.
-    pub(super) fn report(
-        self: &Arc<Self>,
-        connection: &Arc<Connection>,
-        event: impl FnOnce(Id) -> Event,
-    ) {
-        let id = self.state.lock().id_of(connection);
-        if let Some(id) = id {
-            self.handle(event(id));
-        }
     }
 
     /// Whether new calls or streams use `connection` without reservation.
@@ -340,13 +275,7 @@ impl Balancer {
 
     /// Waits until [`Balancer::prefers`] is false.
     pub(super) async fn disfavoured(&self, connection: &Arc<Connection>) {
-        loop {
-            let changed = self.changed.notified();
-            if !self.prefers(connection) {
-                return;
-            }
-            changed.await;
-        }
+        until(&self.changed, || (!self.prefers(connection)).then_some(())).await;
     }
 
     /// Whether another connection serves the client now.
@@ -361,15 +290,8 @@ impl Balancer {
         Arc::ptr_eq(state.active()?, connection).then_some(state.moves)
     }
 
-    /// How long a login may take before it is sent again. `None` unless sessions depend on it and
-    /// a response is overdue.
-    pub(super) fn login_budget(&self) -> Option<Duration> {
-        let pace = self.read(|it| it.session_pace().filter(|_| it.has_silent_connection()));
-        pace.map(|it| it.max(HEDGE_DELAY))
-    }
-
     /// Refuses all later calls. Open streams continue.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         state.closed.get_or_insert_with(SystemTime::now);
         state.connections.clear();
@@ -379,29 +301,28 @@ impl Balancer {
         self.changed.notify_waiters();
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.state.lock().closed.is_some()
     }
 }
 
-/// The active connection if it responds, even with refusals.
-fn responding(policy: &Policy, _has_paused: bool) -> Option<Id> {
-    policy.choose(Need::Call, true)
-}
-
 impl BalancerState {
+    /// `None` if the caller has to wait.
     fn take(
         &self,
         choose: impl Fn(&Policy) -> Option<Id>,
-    ) -> Result<Option<Arc<Connection>>, Failure> {
+    ) -> Option<Result<Arc<Connection>, Failure>> {
         if self.closed.is_some() {
-            return Err(Failure::Closed);
+            return Some(Err(Failure::Closed));
         }
-        let chosen = choose(&self.policy).and_then(|it| self.connections.get(&it));
-        let chosen = chosen.filter(|it| it.is_open());
-        Ok(chosen
-            .inspect(|it| it.is_ejected.store(false, Relaxed))
-            .cloned())
+        let chosen = self.connections.get(&choose(&self.policy)?);
+        let chosen = chosen.filter(|it| it.is_open())?;
+        chosen.state().is_ejected = false;
+        Some(Ok(chosen.clone()))
+    }
+
+    fn endpoints(&self) -> &Endpoints {
+        &self.policy.endpoints
     }
 
     fn active(&self) -> Option<&Arc<Connection>> {
@@ -411,15 +332,8 @@ impl BalancerState {
     /// Whether `connection` is the active one, or an additional one to its address.
     fn uses(&self, connection: &Arc<Connection>) -> bool {
         let additional = self.overflow.iter().chain(self.callers.connections());
-        additional
-            .chain(self.active())
-            .any(|it| Arc::ptr_eq(it, connection))
-    }
-
-    fn id_of(&self, connection: &Arc<Connection>) -> Option<Id> {
-        let mut all = self.connections.iter();
-        all.find(|(_, it)| Arc::ptr_eq(it, connection))
-            .map(|(id, _)| *id)
+        let mut used = additional.chain(self.active());
+        used.any(|it| Arc::ptr_eq(it, connection))
     }
 
     fn drop_additional_connections(&mut self) {

@@ -4,12 +4,14 @@
 //! several members. A *streak* of them is an outage once it includes every endpoint, and is long or
 //! has a timeout. It ends when a member serves the kind of request that has failed.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
 use crate::channel::policy::{Endpoints, Fault};
+use crate::settings::DialTimeout;
 
 /// The length of a long streak, which takes about 0.6 s on a closed port. A load balancer picks the
 /// dead one of three members this often for one client in 700.
@@ -33,14 +35,13 @@ pub(super) enum Setback {
     Untrusted,
     /// DNS has had its turn, but may still respond.
     SlowLookup,
-    CallFailed,
-    /// It has no leader, or is not the primary.
-    Refused,
+    Ejected(Fault),
 }
 
 /// What has succeeded. Each proves more than the one before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Success {
+    #[default]
     Dial,
     Call,
     CallWithLeader,
@@ -56,25 +57,19 @@ impl Setback {
         }
     }
 
-    pub(super) fn of_fault(fault: Fault) -> Setback {
-        match fault {
-            Fault::NoLeader | Fault::WrongCluster => Setback::Refused,
-            Fault::Failed | Fault::Silent => Setback::CallFailed,
-        }
-    }
-
     fn disproved_by(self) -> Success {
         match self {
-            Setback::Refused => Success::CallWithLeader,
-            Setback::CallFailed => Success::Call,
+            Setback::Ejected(Fault::NoLeader | Fault::WrongCluster) => Success::CallWithLeader,
+            Setback::Ejected(Fault::Failed | Fault::Silent) => Success::Call,
             _ => Success::Dial,
         }
     }
 }
 
 /// The setbacks since the cluster last served the client.
+#[derive(Default)]
 pub(super) struct Streak {
-    pub since: SystemTime,
+    pub since: Option<SystemTime>,
     /// That of the latest setback.
     pub cause: String,
     /// The setback that `cause` describes.
@@ -85,45 +80,26 @@ pub(super) struct Streak {
     pub has_offline_start: bool,
     /// The causes that were logged.
     pub reported: Vec<String>,
-    began: Instant,
-    pub latest: Instant,
+    began: Option<Instant>,
+    pub latest: Option<Instant>,
     length: usize,
     /// How many of the latest setbacks were closed ports.
     closed_ports: usize,
     has_dial_timeout: bool,
-    endpoints: Vec<String>,
+    endpoints: BTreeSet<String>,
     ended_by: Success,
 }
 
 impl Streak {
-    pub(super) fn new() -> Streak {
-        Streak {
-            since: SystemTime::now(),
-            cause: String::new(),
-            setback: None,
-            lacks_connection: false,
-            is_outage: false,
-            has_offline_start: false,
-            reported: Vec::new(),
-            began: Instant::now(),
-            latest: Instant::now(),
-            length: 0,
-            closed_ports: 0,
-            has_dial_timeout: false,
-            endpoints: Vec::new(),
-            ended_by: Success::Dial,
-        }
-    }
-
     pub(super) fn add(&mut self, endpoint: &str, setback: Setback, endpoints: &Endpoints) {
         let has_connected = self.ended_by == Success::Dial && !self.lacks_connection;
         if has_connected && !self.is_current() {
-            *self = Streak::new();
+            *self = Streak::default();
         }
         if !self.is_outage && !self.is_current() {
-            (self.since, self.began) = (SystemTime::now(), Instant::now());
+            (self.since, self.began) = (Some(SystemTime::now()), Some(Instant::now()));
         }
-        self.latest = Instant::now();
+        self.latest = Some(Instant::now());
         self.length += usize::from(setback != Setback::SlowLookup);
         self.closed_ports = match setback {
             Setback::ClosedPort => self.closed_ports + 1,
@@ -133,22 +109,19 @@ impl Streak {
         self.lacks_connection = setback.disproved_by() == Success::Dial;
         self.ended_by = self.ended_by.max(setback.disproved_by());
 
-        let has_failed =
-            |name: &&str| *name == endpoint || self.endpoints.iter().any(|it| it == name);
-        self.endpoints = endpoints
-            .names()
-            .filter(has_failed)
-            .map(str::to_owned)
-            .collect();
+        self.endpoints.insert(endpoint.to_owned());
+        self.endpoints
+            .retain(|name| endpoints.names().any(|it| it == name));
         let includes_all = self.endpoints.len() == endpoints.names().count();
-        let is_enough =
-            self.length >= endpoints.addresses().len() && (self.is_long() || self.has_dial_timeout);
+        let is_enough = self.length >= endpoints.addresses().len()
+            && (self.length >= LONG_STREAK || self.has_dial_timeout);
         self.is_outage |= includes_all && (is_enough || setback == Setback::SlowLookup);
     }
 
     /// A dial is not enough, because it may have reached a proxy, or a member without a leader.
     pub(super) fn is_ended_by(&self, success: Success) -> bool {
-        success >= self.ended_by && success > Success::Dial
+        // A stream that lives on does not show that new calls get a connection.
+        success >= self.ended_by && success > Success::Dial && !self.lacks_connection
     }
 
     /// Whether it is an outage that no new connection has put in doubt.
@@ -157,23 +130,21 @@ impl Streak {
     }
 
     pub(super) fn is_current(&self) -> bool {
-        self.latest.elapsed() < MAX_GAP
+        self.latest.is_some_and(|it| it.elapsed() < MAX_GAP)
     }
 
     pub(super) fn is_lasting_outage(&self) -> bool {
-        self.is_outage && self.began.elapsed() >= LASTING
+        self.is_outage && self.began.is_some_and(|it| it.elapsed() >= LASTING)
     }
 
-    pub(super) fn is_long(&self) -> bool {
-        self.length >= LONG_STREAK
-    }
-
-    pub(super) fn is_long_for_a_command(&self) -> bool {
-        self.length >= IMPATIENT_STREAK
-    }
-
-    pub(super) fn has_dial_timeout(&self) -> bool {
-        self.has_dial_timeout
+    /// Whether an explicit connect has tried enough. By default a timeout is not, because the next
+    /// dial may reach another member.
+    pub(super) fn ends_connect(&self, waits_for_server: bool, timeout: DialTimeout) -> bool {
+        match (waits_for_server, timeout) {
+            (true, DialTimeout::Default) => self.length >= LONG_STREAK,
+            (true, DialTimeout::Chosen(_)) => self.length >= LONG_STREAK || self.has_dial_timeout,
+            (false, _) => self.length >= IMPATIENT_STREAK || self.has_dial_timeout,
+        }
     }
 
     pub(super) fn has_only_closed_ports(&self, endpoints: &Endpoints) -> bool {

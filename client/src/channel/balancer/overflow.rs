@@ -9,10 +9,12 @@ use std::sync::{Arc, Weak};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
-use super::Balancer;
-use crate::channel::grpc::failure::Failure;
-use crate::channel::policy::{Fault, HEDGE_DELAY, Need, PATIENCE};
-use crate::channel::transport::connection::{Connection, StreamSlot};
+use super::{Balancer, Connection, Failure};
+use crate::channel::policy::{Fault, HEDGE_DELAY, Id, Need, PATIENCE};
+use crate::channel::transport::activity::Counted;
+
+/// Room for one streaming call on a connection, until it is dropped.
+type Slot = (Arc<Connection>, Counted);
 
 /// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit
 /// of open files.
@@ -23,10 +25,7 @@ impl Balancer {
     ///
     /// # Errors
     /// Also if all connections are full, and there may be no more.
-    pub(in crate::channel) async fn stream_slot(
-        self: &Arc<Self>,
-        need: Need,
-    ) -> Result<StreamSlot, Failure> {
+    pub(crate) async fn stream_slot(self: &Arc<Self>, need: Need) -> Result<Slot, Failure> {
         loop {
             let changed = self.changed.notified();
             let active = self.connection(need, &[]).await?;
@@ -34,11 +33,8 @@ impl Balancer {
                 Need::Renewal => active.max_streams().saturating_sub(1),
                 _ => active.max_streams() / 2,
             };
-            match active
-                .reserve(share)
-                .map(Ok)
-                .or_else(|| self.overflow(active))
-            {
+            let slot = reserve(&active, share).map(Ok);
+            match slot.or_else(|| self.overflow(active)) {
                 Some(reserved) => return reserved,
                 None => changed.await,
             }
@@ -46,23 +42,20 @@ impl Balancer {
     }
 
     /// `None` while another connection is being dialled.
-    fn overflow(self: &Arc<Self>, active: Arc<Connection>) -> Option<Result<StreamSlot, Failure>> {
+    fn overflow(self: &Arc<Self>, active: Arc<Connection>) -> Option<Result<Slot, Failure>> {
         let mut state = self.state.lock();
         state.overflow.retain(|it| it.is_open());
-        let reserve = |it: &Arc<Connection>| it.reserve(it.max_streams().max(1));
+        let reserve = |it: &Arc<Connection>| reserve(it, it.max_streams().max(1));
         if let Some(slot) = state.overflow.iter().find_map(reserve) {
             return Some(Ok(slot));
         }
         if state.overflow.len() >= MAX_OVERFLOW_CONNECTIONS {
-            return Some(Err(Failure::Status(
-                Code::ResourceExhausted,
-                format!(
-                    "too many requests: {} allows {} streams per connection, and the client's \
-                     {MAX_OVERFLOW_CONNECTIONS} additional connections are full",
-                    active.name(),
-                    active.max_streams()
-                ),
-            )));
+            let (endpoint, limit) = (active.name(), active.max_streams());
+            let message = format!(
+                "too many requests: {endpoint} allows {limit} streams per connection, and the \
+                 client's {MAX_OVERFLOW_CONNECTIONS} additional connections are full"
+            );
+            return Some(Err(Failure::Status(Code::ResourceExhausted, message)));
         }
         if state.overflow_dial.is_none() && state.uses(&active) {
             state.overflow_dial = Some(self.spawn(dial(Arc::downgrade(self), active)));
@@ -71,22 +64,26 @@ impl Balancer {
     }
 }
 
+/// Reserves a stream, unless `limit` are reserved already.
+fn reserve(connection: &Arc<Connection>, limit: usize) -> Option<Slot> {
+    let (counted, reserved) = connection.activity.count(|it| &mut it.reserved);
+    (reserved <= limit).then(|| (connection.clone(), counted))
+}
+
 async fn dial(balancer: Weak<Balancer>, active: Arc<Connection>) -> Option<()> {
     let dialler = balancer.upgrade()?.dialler.clone();
-    let dialled = timeout(PATIENCE, dialler.dial(active.address(), || ())).await;
+    let dialled = timeout(PATIENCE, dialler.dial(Id::NONE, &active.address, || ())).await;
     let dialled = dialled.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    let balancer = balancer.upgrade()?;
     if let Err(error) = &dialled {
         // Another member may have room.
-        balancer
-            .upgrade()?
-            .eject(&active, Fault::Failed, &error.to_string());
+        balancer.eject(&active, Fault::Failed, &error.to_string());
         sleep(HEDGE_DELAY).await;
     }
 
-    let balancer = balancer.upgrade()?;
     let mut state = balancer.state.lock();
     if state.uses(&active) {
-        state.overflow.extend(dialled.map(Arc::new));
+        state.overflow.extend(dialled);
         state.overflow_dial = None;
     }
     drop(state);

@@ -4,43 +4,39 @@
 //! those fail, or their cluster is not the primary, the configured ones are tried again too.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_lookup::Found;
 use tokio::time::{sleep, timeout};
 
-use super::Balancer;
-use super::lookups::Fallback;
+use super::lookups::{Answer, Fallback};
 use super::outage::Setback;
-use crate::channel::endpoint::address::Address;
-use crate::channel::endpoint::seeds::Seeds;
-use crate::channel::endpoint::srv::Srv;
+use super::{Address, Balancer, Seeds, Srv};
 use crate::channel::policy::{Closure, Event, Id, STABLE_AGE, Unreachable};
-use crate::channel::transport::connection::Connection;
 use crate::deadline::capped;
 use crate::options::DIAL_TIMEOUT;
 use crate::settings::DialTimeout;
 
 impl Balancer {
     /// The current endpoints, as text.
-    pub(in crate::channel) fn names(&self) -> Vec<String> {
-        self.read(|it| it.endpoints().names().map(str::to_owned).collect())
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.read(|it| it.endpoints.names().map(str::to_owned).collect())
     }
 
     /// The number of endpoints.
-    pub(in crate::channel) fn endpoints(&self) -> usize {
-        self.read(|it| it.endpoints().names().count())
+    pub(crate) fn endpoints(&self) -> usize {
+        self.read(|it| it.endpoints.names().count())
     }
 
     /// The number of endpoints that the search for another cluster tries, as far as they are known.
-    pub(in crate::channel) fn reachable_endpoints(&self) -> usize {
+    pub(crate) fn reachable_endpoints(&self) -> usize {
         self.endpoints().max(self.seeds.lock().addresses.len())
     }
 
     /// Replaces the endpoints with those from the member list, and leaves the others. An empty list
     /// changes nothing.
-    pub(in crate::channel) fn set_members(self: &Arc<Self>, addresses: Vec<Address>) {
+    pub(crate) fn set_members(self: &Arc<Self>, addresses: Vec<Address>) {
         if addresses.is_empty() {
             return;
         }
@@ -48,23 +44,20 @@ impl Balancer {
         self.handle(Event::Listed(addresses));
         let connections = self.state.lock().connections.clone();
         for (id, connection) in connections {
-            if !self.read(|it| it.endpoints().contains(connection.address())) {
+            if !self.read(|it| it.endpoints.contains(&connection.address)) {
                 self.handle(Event::Closed(id, Closure::Retired));
             }
         }
         self.prefetch_hosts();
     }
 
-    pub(in crate::channel) fn current_seeds(&self) -> Seeds {
-        let current = self
-            .profile
-            .as_ref()
-            .and_then(|it| it.endpoints(Seeds::parse));
-        let mut seeds = self.seeds.lock();
-        if let Some(current) = current {
-            *seeds = current;
+    pub(crate) fn current_seeds(&self) -> Seeds {
+        if let Some(profile) = &self.profile
+            && let Some(current) = profile.endpoints(Seeds::parse)
+        {
+            *self.seeds.lock() = current;
         }
-        seeds.clone()
+        self.seeds.lock().clone()
     }
 
     /// Gives the policy the current endpoints.
@@ -73,18 +66,13 @@ impl Balancer {
             let mut state = self.state.lock();
             std::mem::take(&mut state.needs_other_cluster)
                 || !state.from_member_list
-                || state.policy.endpoints().are_all_unreachable()
+                || state.endpoints().are_all_unreachable()
         };
-        let Seeds {
-            mut addresses,
-            services,
-        } = match needs_seeds {
-            true => self.current_seeds(),
-            false => Seeds::default(),
-        };
+        let seeds = needs_seeds.then(|| self.current_seeds());
+        let seeds = seeds.unwrap_or_default();
 
-        let (mut old_records, mut failure) = (Vec::new(), None);
-        for service in services {
+        let (mut addresses, mut old_records, mut failure) = (seeds.addresses, Vec::new(), None);
+        for service in seeds.services {
             match self.resolve_service(&service).await {
                 Some(Ok(found)) => {
                     addresses.extend_from_slice(&found.value);
@@ -101,26 +89,21 @@ impl Balancer {
         let mut state = self.state.lock();
         state.old_records = old_records;
         if state.from_member_list {
-            addresses.splice(0..0, state.policy.endpoints().addresses().cloned());
+            addresses.splice(0..0, state.endpoints().addresses().cloned());
         }
         let failure = failure.filter(|_| addresses.is_empty() && !state.policy.is_connected());
-        drop(state);
-        self.handle(Event::Listed(addresses));
+        self.handle_locked(state, Event::Listed(addresses));
         if let Some((name, error)) = failure {
             self.record_setback(&name, Setback::of_dial(&error), Some(error.to_string()));
         }
     }
 
     /// `None` if a first lookup is slow, because it must not delay the endpoints that are known.
-    async fn resolve_service(&self, service: &Srv) -> Option<io::Result<Found<Vec<Address>>>> {
-        let lookup = self
-            .lookups
-            .clone()
-            .service(service.clone(), self.patience());
-        let mut lookup = self.tasks.spawn_to_completion(lookup);
+    async fn resolve_service(&self, service: &Srv) -> Option<Answer<Address>> {
+        let mut lookup = pin!(self.lookups.service(service, self.patience()));
         loop {
             match timeout(2 * self.patience(), &mut lookup).await {
-                Ok(found) => return found.ok(),
+                Ok(found) => return Some(found),
                 Err(_) if self.endpoints() > 0 => return None,
                 Err(_) => {
                     let text = format!("no response from DNS ({})", service.name);
@@ -152,11 +135,10 @@ impl Balancer {
             return Some((endpoint, fallbacks));
         };
 
-        let lookup = self.lookups.clone().host(host.clone(), self.patience());
-        let mut lookup = self.tasks.spawn_to_completion(lookup);
+        let mut lookup = pin!(self.lookups.host(host.clone(), self.patience()));
+        let is_limited = self.dial_timeout != DialTimeout::Default;
         let error = loop {
-            let found = timeout(capped(self.dial_timeout.timeout()), &mut lookup).await;
-            match found.map(|joined| joined?) {
+            match timeout(capped(self.dial_timeout.timeout()), &mut lookup).await {
                 Ok(Ok(found)) if found.value.is_empty() => {
                     break io::Error::other("the name has no address");
                 }
@@ -166,10 +148,7 @@ impl Balancer {
                     return Some((self.read(|it| it.dialled(id).cloned())?, fallbacks));
                 }
                 Ok(Err(error)) => break error,
-                Err(_)
-                    if self.dial_timeout != DialTimeout::Default
-                        || self.read(|it| it.is_connected()) =>
-                {
+                Err(_) if is_limited || self.read(|it| it.is_connected()) => {
                     break io::Error::new(io::ErrorKind::TimedOut, "no response from DNS");
                 }
                 Err(_) => {
@@ -178,30 +157,16 @@ impl Balancer {
                 }
             }
         };
-        self.fail_dial(id, &endpoint, Unreachable::NoRoute, &error);
+        self.fail_dial(id, Unreachable::NoRoute, &error);
         None
-    }
-
-    /// Holds up the writes on a new connection until DNS has confirmed its fallbacks.
-    pub(super) fn confirm(&self, connection: &Arc<Connection>, fallbacks: Vec<Fallback>) {
-        let names = connection.confirmation.require(fallbacks.len());
-        for (fallback, may_write) in fallbacks.into_iter().zip(names) {
-            let (lookups, connection) = (self.lookups.clone(), Arc::downgrade(connection));
-            self.tasks
-                .spawn(lookups.recheck(fallback, connection, may_write));
-        }
     }
 
     /// Looks up the endpoints that were never dialled, so that a failover does not depend on DNS.
     /// A short command has ended before that.
     pub(super) fn prefetch_hosts(&self) {
-        let hosts = self.read(|policy| {
-            let unresolved = policy
-                .endpoints()
-                .addresses()
-                .filter(|it| it.resolved.is_none());
-            Vec::from_iter(unresolved.filter_map(Address::host_name))
-        });
+        let unresolved = |it: &Address| it.host_name().filter(|_| it.resolved.is_none());
+        let hosts: Vec<_> =
+            self.read(|it| it.endpoints.addresses().filter_map(unresolved).collect());
         for host in hosts {
             let lookups = Arc::downgrade(&self.lookups);
             self.tasks.spawn(async move {

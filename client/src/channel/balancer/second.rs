@@ -11,8 +11,7 @@ use tokio::runtime::{self, Handle};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Balancer, Task};
-use crate::channel::transport::connection::Connection;
+use super::{Balancer, Connection, Event, Id, Task};
 
 /// The wake-ups of this many calls cost about as much CPU as a TLS handshake.
 const MANY_CALLS: u32 = 64;
@@ -40,7 +39,7 @@ struct Caller {
 impl Balancer {
     /// Counts a call, and returns the second connection of its runtime if that has one. The runtime
     /// of a waiting thread runs only during calls.
-    pub(in crate::channel) async fn second_connection(
+    pub(crate) async fn second_connection(
         self: &Arc<Self>,
         is_for_waiting_thread: bool,
     ) -> Option<Arc<Connection>> {
@@ -62,43 +61,38 @@ impl Balancer {
             return caller.connection.clone().filter(|it| it.is_open());
         }
         caller.calls = 0;
-        let active = state
-            .active()
-            .filter(|it| state.policy.is_connected() && !it.confirmation.is_pending())?;
-        let task = tokio::spawn(maintain(
-            Arc::downgrade(self),
-            runtime,
-            Arc::downgrade(active),
-        ));
-        state.callers.find(runtime)?.task = Some(Task(task.abort_handle()));
+        let active = state.active().filter(|_| state.policy.is_connected())?;
+        if active.state().unconfirmed_names == 0 {
+            let task = tokio::spawn(maintain(Arc::downgrade(self), Arc::downgrade(active)));
+            state.callers.find(runtime)?.task = Some(Task(task.abort_handle()));
+        }
         None
     }
 
-    /// Makes all later calls use the active connection.
-    pub(in crate::channel) fn forbid_second_connections(&self) {
-        let callers = &mut self.state.lock().callers;
-        (callers.must_share, callers.recent) = (true, Vec::new());
+    /// For a client with a stream that cannot move. All later calls share the connection of the
+    /// streams, and the client does not return to its first member.
+    pub(crate) fn pin(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        (state.callers.must_share, state.callers.recent) = (true, Vec::new());
+        self.handle_locked(state, Event::Pinned);
     }
 
     async fn dial_second(&self, runtime: runtime::Id, active: Weak<Connection>) -> Option<()> {
-        let address = active.upgrade()?.address().clone();
-        let dial = self.dialler.dial(&address, || ());
+        let address = active.upgrade()?.address.clone();
+        let dial = self.dialler.clone().dial(Id::NONE, &address, || ());
         let second = timeout(KEEPING_PERIOD, dial).await.ok()?.ok()?;
 
         let mut state = self.state.lock();
         if state.uses(&active.upgrade()?) && state.policy.is_connected() {
-            state.callers.find(runtime)?.connection = Some(Arc::new(second));
+            state.callers.find(runtime)?.connection = Some(second);
         }
         Some(())
     }
 }
 
-/// Runs on `runtime`, so it ends with that runtime, as the connection does.
-async fn maintain(
-    balancer: Weak<Balancer>,
-    runtime: runtime::Id,
-    active: Weak<Connection>,
-) -> Option<()> {
+/// Runs on the caller's runtime, so it ends with that runtime, as the connection does.
+async fn maintain(balancer: Weak<Balancer>, active: Weak<Connection>) -> Option<()> {
+    let runtime = Handle::current().id();
     balancer.upgrade()?.dial_second(runtime, active).await;
     loop {
         sleep(KEEPING_PERIOD).await;

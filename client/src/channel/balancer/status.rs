@@ -1,18 +1,38 @@
 //! The client's one connection state: records successes and setbacks, logs outages, and tells the
 //! rest of the client whether and why the cluster is unavailable. `outage.rs` has the rules.
 
+use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
 use super::outage::{Setback, Streak, Success};
-use super::{Balancer, BalancerState};
-use crate::channel::grpc::failure::Failure;
+use super::{Balancer, BalancerState, until};
+use crate::channel::policy::Unreachable;
+use crate::channel::{Address, Effect, Failure};
 use crate::connection_status::ConnectionStatus;
+use crate::error::Error;
+use crate::telemetry::{self, ConnectionEvent};
 
 /// A few members with a few causes each. Some texts contain the time, so they never repeat.
 const MAX_REPORTED_CAUSES: usize = 8;
 
 impl Balancer {
+    pub(super) fn record_dial_failure(&self, at: &Address, cause: Unreachable, error: &io::Error) {
+        let (text, sink) = (format!("connect to {at}: {error}"), &self.dialler.sink);
+        tracing::debug!(%text, address = ?at.resolved, "could not connect");
+        telemetry::connection(sink, at.name(), ConnectionEvent::DialFailed, &text);
+        if cause == Unreachable::Handshake && error.kind() != io::ErrorKind::TimedOut {
+            self.report_failed_handshake(&text);
+        }
+
+        let setback = match cause {
+            Unreachable::ClosedPort => Setback::ClosedPort,
+            _ => Setback::of_dial(error),
+        };
+        let explains = self.read(|it| it.endpoints.is_explained_by(at, cause));
+        self.record_setback(at.name(), setback, explains.then_some(text));
+    }
+
     /// `cause` is `None` if the previous one explains more.
     pub(super) fn record_setback(&self, endpoint: &str, setback: Setback, cause: Option<String>) {
         let mut state = self.state.lock();
@@ -20,12 +40,11 @@ impl Balancer {
         if streak.is_none() && cause.is_none() {
             return;
         }
-        let streak = streak.get_or_insert_with(Streak::new);
-        streak.add(endpoint, setback, policy.endpoints());
+        let streak = streak.get_or_insert_default();
+        streak.add(endpoint, setback, &policy.endpoints);
         if let Some(cause) = cause {
             (streak.cause, streak.setback) = (cause, Some(setback));
         }
-        self.has_streak.store(true, Relaxed);
 
         let is_due = streak.is_lasting_outage() && streak.reported.is_empty();
         let report = is_due.then(|| streak.cause.clone());
@@ -39,10 +58,7 @@ impl Balancer {
     }
 
     /// A member has processed a request, even if it rejected it.
-    pub(in crate::channel) fn record_service(&self, required_leader: bool) {
-        if !self.was_served.load(Relaxed) {
-            self.was_served.store(true, Relaxed);
-        }
+    pub(crate) fn record_service(&self, required_leader: bool) {
         self.record_success(match required_leader {
             true => Success::CallWithLeader,
             false => Success::Call,
@@ -50,21 +66,16 @@ impl Balancer {
     }
 
     pub(super) fn record_success(&self, success: Success) {
-        if !self.has_streak.load(Relaxed) {
-            return;
-        }
         let mut state = self.state.lock();
+        state.was_served |= success > Success::Dial;
         let has_connection = state.active().is_some_and(|it| it.is_open());
-        let Some(streak) = &mut state.streak else {
-            return;
+        let has_ended = |streak: &mut Streak| {
+            streak.lacks_connection &= !has_connection;
+            streak.is_ended_by(success)
         };
-        streak.lacks_connection &= !has_connection;
-        // A stream that lives on does not show that new calls get a connection.
-        let has_ended = |it: &mut Streak| it.is_ended_by(success) && !it.lacks_connection;
         let Some(ended) = state.streak.take_if(has_ended) else {
             return;
         };
-        self.has_streak.store(false, Relaxed);
         if ended.is_outage {
             state.connected_since = Some(SystemTime::now());
         }
@@ -75,16 +86,14 @@ impl Balancer {
         }
     }
 
-    pub(in crate::channel) fn status(&self) -> ConnectionStatus {
+    pub(crate) fn status(&self) -> ConnectionStatus {
         let (state, counters) = (self.state.lock(), &self.counters);
-        let served_since = state
-            .connected_since
-            .filter(|_| self.was_served.load(Relaxed));
+        let served_since = state.connected_since.filter(|_| state.was_served);
         let (since, cause) = match (&state.streak, served_since) {
             _ if state.closed.is_some() => (state.closed, Some("the client is closed")),
             (Some(streak), None) => (None, Some(&*streak.cause)),
             (None, None) => (None, Some("the client has not connected yet")),
-            (Some(streak), _) if streak.is_outage => (Some(streak.since), Some(&*streak.cause)),
+            (Some(streak), _) if streak.is_outage => (streak.since, Some(&*streak.cause)),
             (_, since) => (since, None),
         };
         ConnectionStatus {
@@ -100,62 +109,48 @@ impl Balancer {
     }
 
     /// Whether the client lacks a connection, or its latest news of the cluster is bad.
-    pub(in crate::channel) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_in_doubt(&self) -> bool {
         let state = self.state.lock();
         state.streak.is_some() || !state.active().is_some_and(|it| it.is_open())
     }
 
-    pub(in crate::channel) fn is_in_outage(&self) -> bool {
-        self.state
-            .lock()
-            .streak
-            .as_ref()
-            .is_some_and(|it| it.is_outage)
+    pub(crate) fn is_in_outage(&self) -> bool {
+        self.cause_if(|it| it.is_outage).is_some()
     }
 
-    /// Applications rely on a client being connected as soon as `connect` has returned.
-    pub(in crate::channel) fn presume_service(&self) {
-        self.was_served.store(true, Relaxed);
-    }
-
-    /// Why calls have to wait; `None` while connected.
-    pub(in crate::channel) fn last_failure(&self) -> Option<Failure> {
-        let state = self.state.lock();
-        let streak = state
-            .streak
-            .as_ref()
-            .filter(|it| it.blocks_calls() || it.lacks_connection);
-        let cause = streak.map(|it| it.cause.clone()).or_else(|| {
-            let seeds = self.seeds.lock();
-            let text = format!("no response from DNS ({})", seeds.services.first()?.name);
-            (state.policy.endpoints().addresses().len() == 0).then_some(text)
+    /// The failure of a call whose deadline passed before it was sent: why calls have to wait, if
+    /// that is known.
+    pub(crate) fn timeout_failure(&self) -> Failure {
+        let cause = self.cause_if(|it| it.blocks_calls() || it.lacks_connection);
+        let cause = cause.or_else(|| {
+            let name = self.seeds.lock().services.first()?.name.clone();
+            (self.endpoints() == 0).then(|| format!("no response from DNS ({name})"))
         });
-        cause.map(Failure::Unreachable)
+        cause.map_or(Failure::TimedOut { sent: false }, Failure::Unreachable)
     }
 
-    /// Whether calls have to wait because of [`Setback::Untrusted`].
-    pub(in crate::channel) fn is_untrusted(&self) -> bool {
+    /// Whether connections fail because one side does not accept the identity of the other.
+    pub(crate) fn is_untrusted(&self) -> bool {
+        self.cause_if(|it| it.lacks_connection && it.setback == Some(Setback::Untrusted))
+            .is_some()
+    }
+
+    /// Waits until the cluster is unavailable, and returns why. The caller's own requests must
+    /// cause the attempts.
+    pub(crate) async fn outage(&self) -> Error {
+        let cause = || self.cause_if(|it| it.blocks_calls() && it.is_current());
+        let cause = until(&self.changed, cause).await;
+        Error::new(Failure::Unreachable(cause), Effect::Read, "")
+    }
+
+    fn cause_if(&self, applies: fn(&&Streak) -> bool) -> Option<String> {
         let state = self.state.lock();
-        let streak = state.streak.as_ref();
-        streak.is_some_and(|it| it.lacks_connection && it.setback == Some(Setback::Untrusted))
+        Some(state.streak.as_ref().filter(applies)?.cause.clone())
     }
 
-    /// Waits until the cluster is unavailable.
-    pub(in crate::channel) async fn outage(&self) -> Failure {
-        loop {
-            let changed = self.changed.notified();
-            if let Some(streak) = &self.state.lock().streak
-                && streak.blocks_calls()
-                && streak.is_current()
-            {
-                return Failure::Unreachable(streak.cause.clone());
-            }
-            changed.await;
-        }
-    }
-
-    /// Logs once for each outage. A wrong endpoint looks like one, so it counts as a mistake.
-    pub(in crate::channel) fn report_offline_start(&self, cause: &str) {
+    /// Logs, once for each outage, that something has started without the cluster. A wrong endpoint
+    /// looks like an outage, so it counts as a mistake.
+    pub(crate) fn report_offline_start(&self, cause: &str) {
         let mut state = self.state.lock();
         if let Some(streak) = &mut state.streak {
             if std::mem::replace(&mut streak.has_offline_start, true) {
@@ -168,7 +163,7 @@ impl Balancer {
     }
 
     /// After an offline start, logs a new cause such as a rejected certificate.
-    pub(super) fn report_failed_handshake(&self, error: &str) {
+    fn report_failed_handshake(&self, error: &str) {
         let mut state = self.state.lock();
         if let Some(streak) = &mut state.streak
             && streak.has_offline_start

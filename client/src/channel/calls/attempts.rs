@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
+use super::auth::{Identity, Trust};
 use crate::backoff::ATTEMPTS;
 use crate::channel::grpc::classification::Classification;
 use crate::channel::policy::{Fault, Need};
@@ -34,20 +35,9 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    /// Why a member last refused a login that is still being tried, such as for the lack of a
-    /// leader. A failure that leaves an outcome open is not passed on, because the call behind the
-    /// login was never sent.
-    pub(crate) fn refusal(&mut self) -> Option<Failure> {
-        self.failure.take_if(|failure| {
-            Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
-        })
-    }
-
     /// The endpoint; empty when no connection was established.
     pub(crate) fn endpoint(&self) -> &str {
-        self.connection
-            .as_ref()
-            .map_or("", |connection| connection.name())
+        self.connection.as_ref().map_or("", |it| it.name())
     }
 }
 
@@ -61,11 +51,9 @@ impl Channel {
         last: &mut Attempt,
     ) -> Result<Bytes, Failure> {
         // Renewals may be waiting for a login, which is as safe to repeat as they are.
-        let need =
-            match head.path == rpc::AUTHENTICATE.path && self.balancer.login_budget().is_some() {
-                true => Need::Renewal,
-                false => Need::Call,
-            };
+        let is_urgent = head.path == rpc::AUTHENTICATE.path
+            && self.balancer.read(|it| it.login_budget().is_some());
+        let need = if is_urgent { Need::Renewal } else { Need::Call };
         loop {
             // A member that cannot serve other calls may serve this one, above all a local read.
             let tolerated: &[Fault] = match (last.number, effect, head.requires_leader) {
@@ -78,27 +66,27 @@ impl Channel {
                 Some(second) => second,
                 None => self.balancer.connection(need, tolerated).await?,
             };
-            if effect != Effect::Read && connection.confirmation.is_pending() {
+            if effect != Effect::Read && !connection.write_holds.is_closed() {
                 let cause = format!("no response from DNS ({})", connection.name());
                 let earlier = last.failure.replace(Failure::Unreachable(cause));
-                Box::pin(connection.confirmation.wait()).await;
+                Box::pin(connection.write_holds.closed()).await;
                 last.failure = earlier;
                 if !connection.is_open() {
                     continue;
                 }
             }
-            last.reads_before = connection.reads();
+            last.reads_before = connection.state().reads;
             last.connection = Some(connection.clone());
             last.number += 1;
 
-            let begin = self.sink.as_ref().map(|_| Instant::now());
+            let begin = Instant::now();
             let ended = connection
                 .unary(head, message.clone(), &mut last.sent, last.progress.clone())
                 .await
                 .map_err(|failure| self.balancer.routes.interpret(head.path, failure))
                 .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
 
-            if let (Some(sink), Some(begin)) = (&self.sink, begin) {
+            if let Some(sink) = &self.balancer.dialler.sink {
                 sink.get().attempt(&telemetry::Attempt {
                     rpc: head.path,
                     endpoint: connection.name(),
@@ -114,7 +102,7 @@ impl Channel {
 
             let failure = match ended {
                 Ok(response) => {
-                    self.record_response(&connection, head, &response);
+                    self.balancer.record_response(&connection, head, &response);
                     return Ok(response);
                 }
                 Err(failure) => failure,
@@ -128,9 +116,9 @@ impl Channel {
                 classification.endpoint_at_fault = true;
             }
             if classification.endpoint_at_fault {
-                self.record_fault(&connection, &failure);
+                self.balancer.record_fault(&connection, &failure);
             } else if matches!(failure, Failure::Unsent(_)) {
-                connection.retire();
+                connection.activity.retire();
             } else if failure.is_from_member()
                 && !classification.retryable
                 && classification.outcome == Outcome::NotApplied
@@ -172,23 +160,29 @@ impl Channel {
 
     /// The failure of a call whose deadline passed during an attempt. Ejects an endpoint that has
     /// sent nothing since.
-    pub(crate) fn deadline_passed(&self, last: &mut Attempt) -> Failure {
-        if !last.sent {
-            return last
-                .failure
-                .take()
-                .unwrap_or_else(|| self.timeout_failure());
-        }
+    pub(crate) fn deadline_passed(&self, last: &mut Attempt, login: Attempt) -> Failure {
+        let Some(connection) = last.connection.as_ref().filter(|_| last.sent) else {
+            // The call behind a login was never sent, so no failure that leaves an outcome open is
+            // passed on.
+            let refusal = login.failure.filter(|failure| {
+                Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
+            });
+            let failure = refusal.or(last.failure.take());
+            return failure.unwrap_or_else(|| self.balancer.timeout_failure());
+        };
 
-        if let (Some(auth), Some(connection)) = (&self.auth, &last.connection) {
-            auth.timed_out(connection);
-        }
-        if let Some(connection) = &last.connection
-            && connection.reads() == last.reads_before
-            && self.balancer.endpoints() > 1
+        // A restored etcd does not reject a token from another connection, but waits until its log
+        // reaches the index in the token.
+        if let Identity::Password(auth) = &self.identity
+            && let token = auth.token.lock()
+            && token.issuer.as_ptr() != Arc::as_ptr(connection)
         {
-            // No data has arrived since the attempt began. Keepalive may need longer to be certain,
-            // but the next call should already use another endpoint.
+            token.lower_trust(Trust::Suspect);
+        }
+        let is_silent = connection.state().reads == last.reads_before;
+        if is_silent && self.balancer.endpoints() > 1 {
+            // Keepalive may need longer to be certain, but the next call should already use another
+            // endpoint.
             self.balancer
                 .eject(connection, Fault::Silent, "no response");
         }

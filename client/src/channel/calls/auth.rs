@@ -5,51 +5,79 @@ use std::sync::{Arc, Weak};
 
 use http::HeaderValue;
 
+use crate::channel::grpc::classification::Classification;
 use crate::channel::transport::connection::Connection;
+use crate::channel::{Effect, Failure, rpc};
+use crate::error::{Error, Result};
 use crate::mutex::Mutex;
 use crate::options::Credentials;
 use crate::profile::LiveProfile;
+use crate::settings::{Login, Settings};
+
+/// Where the token of a call comes from.
+#[derive(Clone)]
+pub(crate) enum Identity {
+    Password(Arc<Auth>),
+    /// There is none, or it is another program's and is never renewed.
+    Fixed(Option<HeaderValue>),
+}
 
 /// The credentials and the current token.
 pub(crate) struct Auth {
     credentials: Mutex<Credentials>,
     /// The credentials of the last successful login, or the initial ones before any login.
-    accepted: Mutex<Credentials>,
+    pub(super) accepted: Mutex<Credentials>,
     /// Replaces the credentials.
     profile: Option<LiveProfile>,
-    token: Mutex<Option<Token>>,
-    /// The connection of the last login.
-    issuer: Mutex<Weak<Connection>>,
+    pub(super) token: Mutex<Arc<Token>>,
     /// Held while a call requests a token; other calls wait for its result.
-    pub(crate) renewal: tokio::sync::Mutex<()>,
+    pub(super) renewal: tokio::sync::Mutex<()>,
     /// The same for background tasks, which must not wait for a call on a blocked runtime.
-    pub(crate) background_renewal: tokio::sync::Mutex<()>,
+    pub(super) background_renewal: tokio::sync::Mutex<()>,
 }
 
-/// A token, or the fact that the server has authentication disabled.
-#[derive(Clone)]
-pub(crate) struct Token {
+/// The result of a login.
+#[derive(Default)]
+pub(super) struct Token {
     /// Sent with every call; `None` when authentication is disabled.
-    pub(crate) header: Option<HeaderValue>,
-    /// Distinguishes this token from earlier ones, whose text may be equal.
-    number: u64,
-    /// A call with it has timed out, but no server has rejected it.
-    is_suspect: bool,
+    pub header: Option<HeaderValue>,
+    /// The connection of the login.
+    pub issuer: Weak<Connection>,
+    pub trust: Mutex<Trust>,
+}
+
+/// The trust in a token only ever falls.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Trust {
+    #[default]
+    Rejected,
+    /// A call with it has timed out.
+    Suspect,
+    Valid,
+}
+
+impl Identity {
+    /// # Errors
+    /// `InvalidArgument`: the token is not valid.
+    pub(crate) fn new(settings: &Settings) -> Result<Identity> {
+        match &settings.login {
+            None => Ok(Identity::Fixed(None)),
+            Some(Login::Token(token)) => HeaderValue::from_str(token)
+                .map(|token| Identity::Fixed(Some(token)))
+                .map_err(|_| Error::invalid("the token contains a control character")),
+            Some(Login::Password(credentials)) => Ok(Identity::Password(Arc::new(Auth {
+                credentials: Mutex::new(credentials.clone()),
+                accepted: Mutex::new(credentials.clone()),
+                profile: settings.extras.profile.clone(),
+                token: Mutex::default(),
+                renewal: tokio::sync::Mutex::new(()),
+                background_renewal: tokio::sync::Mutex::new(()),
+            }))),
+        }
+    }
 }
 
 impl Auth {
-    pub(crate) fn new(credentials: Credentials, profile: Option<LiveProfile>) -> Auth {
-        Auth {
-            accepted: Mutex::new(credentials.clone()),
-            credentials: Mutex::new(credentials),
-            profile,
-            token: Mutex::new(None),
-            issuer: Mutex::new(Weak::new()),
-            renewal: tokio::sync::Mutex::new(()),
-            background_renewal: tokio::sync::Mutex::new(()),
-        }
-    }
-
     /// The credentials for the next login.
     pub(crate) fn credentials(&self) -> Credentials {
         if let Some((user, password)) = self.profile.as_ref().and_then(LiveProfile::login) {
@@ -58,85 +86,56 @@ impl Auth {
         self.credentials.lock().clone()
     }
 
-    /// The last accepted password of the same user, if it is not the `rejected` one.
-    pub(crate) fn fallback(&self, rejected: &Credentials) -> Option<Credentials> {
-        let accepted = self.accepted.lock().clone();
-        (accepted.user == rejected.user && accepted != *rejected).then_some(accepted)
+    /// The token for a call of the method at `path`; `None` when a new one must be requested.
+    pub(super) fn token_for(&self, path: &str) -> Option<Arc<Token>> {
+        Some(self.token.lock().clone()).filter(|it| it.serves(path))
     }
+}
 
-    /// The current token; `None` when a new one must be requested.
-    pub(crate) fn token(&self) -> Option<Token> {
-        self.token_for_keepalives()
-            .filter(|token| !token.is_suspect)
-    }
-
-    /// The token until a server rejects it. Calls also time out on a busy member, where a lease
-    /// cannot wait for a login.
-    pub(crate) fn token_for_keepalives(&self) -> Option<Token> {
-        self.token.lock().clone()
-    }
-
-    /// Stores a token received from the server.
-    pub(crate) fn store(&self, header: Option<HeaderValue>) -> Token {
-        // A number only has to differ from those of tokens that running calls still use.
-        let number = fastrand::u64(..);
-        let token = Token {
-            header,
-            number,
-            is_suspect: false,
-        };
-        *self.token.lock() = Some(token.clone());
-        token
-    }
-
-    pub(crate) fn accept(&self, credentials: Credentials) {
-        *self.accepted.lock() = credentials;
-    }
-
-    /// Notes the connection that has responded to a login.
-    pub(crate) fn logged_in(&self, connection: &Arc<Connection>) {
-        *self.issuer.lock() = Arc::downgrade(connection);
-    }
-
-    /// A call on `connection` got no response. Later calls replace a token that came from another
-    /// connection: a restored etcd does not reject it, but waits until its log reaches the index in
-    /// the token.
-    pub(crate) fn timed_out(&self, connection: &Arc<Connection>) {
-        let is_issuer = self.issuer.lock().ptr_eq(&Arc::downgrade(connection));
-        if !is_issuer && let Some(token) = &mut *self.token.lock() {
-            token.is_suspect = true;
+impl Token {
+    fn serves(&self, path: &str) -> bool {
+        match *self.trust.lock() {
+            Trust::Valid => true,
+            // Calls also time out on a busy member, where a lease cannot wait for a login.
+            Trust::Suspect => path == rpc::LEASE_KEEP_ALIVE.path,
+            Trust::Rejected => false,
         }
     }
 
-    /// A server rejected `token`. Drops it, unless another call has already replaced it.
-    pub(crate) fn invalidate(&self, token: &Token) {
-        let mut known = self.token.lock();
-        if known
-            .as_ref()
-            .is_some_and(|known| known.number == token.number)
-        {
-            *known = None;
+    pub(super) fn lower_trust(&self, to: Trust) {
+        let mut trust = self.trust.lock();
+        *trust = to.min(*trust);
+    }
+
+    /// Discards the token if it is the cause of `failure`, and returns whether it is.
+    pub(super) fn discard_after(&self, failure: &Failure) -> bool {
+        let is_stale = Classification::of(failure, Effect::Read).stale_token;
+        if is_stale {
+            self.lower_trust(Trust::Rejected);
         }
+        is_stale
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::channel::endpoint::address::Address;
 
-    #[tokio::test]
-    async fn keepalives_keep_a_token_after_a_timeout_but_not_after_a_rejection() {
-        let (socket, _server) = tokio::io::duplex(1024);
-        let (requests, _driver) = h2::client::handshake(socket).await.expect("it has room");
-        let address = Address::parse("localhost:1").expect("it is valid");
-        let connection = Arc::new(Connection::new(requests, Arc::default(), &address, None));
-        let auth = Auth::new(Credentials::new("alice", "secret"), None);
-        let token = auth.store(Some(HeaderValue::from_static("a.1")));
-
-        auth.timed_out(&connection);
-        assert!(auth.token().is_none() && auth.token_for_keepalives().is_some());
-        auth.invalidate(&token);
-        assert!(auth.token_for_keepalives().is_none());
+    #[test]
+    fn keepalives_keep_a_token_after_a_timeout_but_not_after_a_rejection() {
+        let token = Token {
+            trust: Mutex::new(Trust::Valid),
+            ..Token::default()
+        };
+        for (trust, expected) in [
+            (Trust::Valid, [true, true]),
+            (Trust::Suspect, [false, true]),
+            (Trust::Rejected, [false, false]),
+            (Trust::Suspect, [false, false]),
+        ] {
+            token.lower_trust(trust);
+            let paths = [rpc::PUT.path, rpc::LEASE_KEEP_ALIVE.path];
+            assert_eq!(paths.map(|it| token.serves(it)), expected, "{trust:?}");
+        }
     }
 }

@@ -8,25 +8,78 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::SendStream;
 use prost::Message;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::auth::{Auth, Token};
-use crate::channel::Channel;
-use crate::channel::balancer::Balancer;
+use super::attempts::Attempt;
+use super::auth::{Token, Trust};
 use crate::channel::grpc::classification::Classification;
-use crate::channel::grpc::failure::Failure;
-use crate::channel::grpc::frame;
 use crate::channel::policy::{Event, Fault, HEDGE_DELAY, Need};
-use crate::channel::rpc::Effect;
-use crate::channel::transport::connection::{Connection, Head, RawStream, Responses, StreamSlot};
-use crate::channel::transport::progress::Progress;
+use crate::channel::transport::activity::Counted;
+use crate::channel::transport::connection::{Connection, Head, Responses};
+use crate::channel::{Balancer, Boxed, Channel, Effect, Failure, Progress, Rpc, frame, rpc};
+use crate::deadline::capped;
 use crate::error::{Error, Result};
+use crate::options::CallOptions;
+
+impl Channel {
+    /// Opens a stream, which never changes data. The deadline covers only the wait for a connection;
+    /// the stream itself has no time limit.
+    ///
+    /// # Errors
+    /// No connection could be established in time.
+    pub(crate) async fn open<Q: Message, A: Message + Default>(
+        &self,
+        rpc: &Rpc<Q, A>,
+        options: &CallOptions,
+    ) -> Result<(Sender<Q>, Receiver<A>)> {
+        debug_assert_eq!(rpc.effect, Effect::Read);
+        let head = Head::new(rpc.path, options.requires_leader);
+        let (send, incoming) = self.open_within(head, options.deadline).await?;
+        Ok((Sender(send, PhantomData), Receiver(incoming, PhantomData)))
+    }
+
+    fn open_within(&self, head: Head, limit: Duration) -> Boxed<'_, Result<Halves>> {
+        Box::pin(async move {
+            self.admit()?;
+            self.start_member_sync();
+            let mut login = Attempt::default();
+            timeout(capped(limit), self.open_untyped(head, &mut login))
+                .await
+                .unwrap_or_else(|_| Err(self.deadline_passed(&mut Attempt::default(), login)))
+                .map_err(|failure| Error::new(failure, Effect::Read, ""))
+        })
+    }
+
+    async fn open_untyped(&self, mut head: Head, login: &mut Attempt) -> Result<Halves, Failure> {
+        let (token, progress) = (self.authorize(&mut head, login).await?, Progress::default());
+        let renews = head.path == rpc::LEASE_KEEP_ALIVE.path;
+        let need = if renews { Need::Renewal } else { Need::Call };
+        loop {
+            let (connection, _slot) = self.balancer.stream_slot(need).await?;
+            let Ok((send, responses)) = connection.open(&head, Some(progress.clone())).await else {
+                // The connection is closing and nothing was sent, so use another one.
+                connection.activity.retire();
+                continue;
+            };
+            let incoming = Incoming {
+                responses,
+                balancer: self.balancer.clone(),
+                tenure: self.balancer.tenure(&connection),
+                connection,
+                progress,
+                head,
+                token,
+                _slot,
+            };
+            return Ok((send, Box::new(incoming)));
+        }
+    }
+}
+
+type Halves = (SendStream<Bytes>, Box<Incoming>);
 
 /// The sending half. Dropping both halves resets the stream.
-pub(crate) struct Sender<Q> {
-    send: SendStream<Bytes>,
-    messages: PhantomData<fn(Q)>,
-}
+pub(crate) struct Sender<Q>(SendStream<Bytes>, PhantomData<fn(Q)>);
 
 impl<Q: Message> Sender<Q> {
     /// Sends a message without waiting. Messages that the server has not read yet stay in memory,
@@ -34,22 +87,30 @@ impl<Q: Message> Sender<Q> {
     /// [`Receiver::next`] returns the reason.
     pub(crate) fn send(&mut self, message: &Q) {
         if let Ok(frame) = frame::encode(message) {
-            let _ = self.send.send_data(frame, false);
+            let _ = self.0.send_data(frame, false);
         }
     }
 
     /// Closes the sending half. The server may continue to respond.
     pub(crate) fn finish(&mut self) {
-        let _ = self.send.send_data(Bytes::new(), true);
+        let _ = self.0.send_data(Bytes::new(), true);
     }
 }
 
 /// The receiving half.
-pub(crate) struct Receiver<A> {
+pub(crate) struct Receiver<A>(Box<Incoming>, PhantomData<fn() -> A>);
+
+struct Incoming {
     responses: Responses,
-    effect: Effect,
-    origin: Box<Origin>,
-    messages: PhantomData<fn() -> A>,
+    balancer: Arc<Balancer>,
+    connection: Arc<Connection>,
+    /// See [`Balancer::tenure`].
+    tenure: Option<u64>,
+    progress: Progress,
+    head: Head,
+    /// Set when the client has a user.
+    token: Option<Arc<Token>>,
+    _slot: Counted,
 }
 
 impl<A: Message + Default> Receiver<A> {
@@ -60,27 +121,25 @@ impl<A: Message + Default> Receiver<A> {
     /// Why the stream ended. No messages follow. If the endpoint is at fault it has been ejected,
     /// so a new stream uses another one.
     pub(crate) async fn next(&mut self) -> Result<Option<A>> {
-        let Origin {
-            channel,
-            slot,
-            head,
-            ..
-        } = &*self.origin;
-        let response = match self.responses.next().await {
-            Ok(None) => return Ok(None),
-            Ok(Some(message)) => {
-                channel.record_response(&slot.connection, head, &message);
-                frame::decode(message).map(Some)
+        let message = self.0.responses.next().await;
+        let (balancer, connection, head) = (&self.0.balancer, &self.0.connection, &self.0.head);
+        if let Ok(Some(message)) = &message {
+            balancer.record_response(connection, head, message);
+        }
+        let response = message.and_then(|it| it.map(frame::decode).transpose());
+        response.map_err(|failure| {
+            let failure = balancer.routes.interpret(head.path, failure);
+            if Classification::of(&failure, Effect::Read).endpoint_at_fault {
+                balancer.record_fault(connection, &failure);
             }
-            Err(failure) => Err(failure),
-        };
-        response.map_err(|failure| self.origin.error(failure, self.effect))
+            self.refusal(failure)
+        })
     }
 
     /// Like [`Receiver::next`], however long the message takes to arrive. `None` after silence for
     /// `limit`.
     pub(crate) async fn next_within(&mut self, limit: Duration) -> Option<Result<Option<A>>> {
-        let progress = self.origin.progress.clone();
+        let progress = self.0.progress.clone();
         progress.within(limit, self.next()).await
     }
 }
@@ -88,66 +147,60 @@ impl<A: Message + Default> Receiver<A> {
 impl<A> Receiver<A> {
     /// When the stream last made progress, or `start` if that is later.
     pub(crate) fn silent_since(&self, start: Instant) -> Instant {
-        self.origin.progress.silent_since(start)
+        self.0.progress.silent_since(start)
     }
 
     /// Converts an error that the server reported inside a stream message. It does not eject the
     /// endpoint.
     pub(crate) fn refusal(&self, failure: Failure) -> Error {
-        self.origin.refused(failure, self.effect)
+        let token = self.0.token.as_ref();
+        let gets_new_token = token.is_some_and(|it| it.discard_after(&failure));
+        let mut error = Error::new(failure, Effect::Read, self.endpoint());
+        error.retryable |= gets_new_token;
+        error
     }
 
     /// Drops the token that the stream was opened with, so that the next stream requests a new one.
     /// Returns false for a client without a user.
     pub(crate) fn forget_token(&self) -> bool {
-        let token = self.origin.token.as_ref();
-        token.is_some_and(|(auth, token)| {
-            auth.invalidate(token);
-            true
-        })
+        let token = self.0.token.as_ref();
+        token.map(|it| it.lower_trust(Trust::Rejected)).is_some()
     }
 
     /// The endpoint as the user wrote it.
     pub(crate) fn endpoint(&self) -> &str {
-        self.origin.slot.connection.name()
+        self.0.connection.name()
     }
 
     /// Whether all calls since the stream was opened have used its connection.
     pub(crate) fn shares_connection(&self) -> bool {
-        let Origin {
-            channel,
-            slot,
-            tenure,
-            ..
-        } = &*self.origin;
-        tenure.is_some() && *tenure == channel.balancer.tenure(&slot.connection)
+        self.0.tenure.is_some() && self.0.tenure == self.0.balancer.tenure(&self.0.connection)
     }
 
     /// Whether the rest of the client has moved to another connection.
     pub(crate) fn is_left_behind(&self) -> bool {
-        let Origin { channel, slot, .. } = &*self.origin;
-        channel.balancer.has_replaced(&slot.connection)
+        self.0.balancer.has_replaced(&self.0.connection)
     }
 
     /// A stopping member waits for watch and keepalive streams, so their owners must move them when
     /// this is ready.
     pub(crate) fn replacement(&self) -> Replacement {
         Replacement {
-            balancer: self.origin.channel.balancer.clone(),
-            old: self.origin.slot.connection.clone(),
+            balancer: self.0.balancer.clone(),
+            old: self.0.connection.clone(),
         }
     }
 
     /// Whether the stream's connection is being replaced.
     pub(crate) fn is_retired(&self) -> bool {
-        self.origin.slot.connection.is_retired()
+        self.0.connection.is_retired()
     }
 
     /// Returns an error for the stream once its connection is retired.
     pub(crate) fn retired(&self) -> impl Future<Output = Error> + use<A> {
-        let connection = self.origin.slot.connection.clone();
+        let connection = self.0.connection.clone();
         async move {
-            connection.retired().await;
+            connection.activity.retired().await;
             Error::new(Failure::GoneAway, Effect::Read, connection.name())
         }
     }
@@ -156,21 +209,25 @@ impl<A> Receiver<A> {
     /// drop it without notice.
     pub(crate) fn eject_endpoint(&self) {
         if !failpoint!(KeepDeadConnection) {
-            self.origin.eject(Fault::Silent, "no response");
+            self.eject(Fault::Silent, "no response");
         }
     }
 
     /// Undoes [`Receiver::eject_endpoint`].
     pub(crate) fn reinstate_endpoint(&self) {
-        let Origin { channel, slot, .. } = &*self.origin;
-        channel.balancer.report(&slot.connection, Event::Recovered);
+        self.0
+            .balancer
+            .handle(Event::Recovered(self.0.connection.id));
     }
 
     /// Makes the next stream use another endpoint, because this one works but is the wrong one for
     /// it.
     pub(crate) fn skip_endpoint(&self) {
-        self.origin
-            .eject(Fault::WrongCluster, "it belongs to another cluster");
+        self.eject(Fault::WrongCluster, "it belongs to another cluster");
+    }
+
+    fn eject(&self, fault: Fault, cause: &str) {
+        self.0.balancer.eject(&self.0.connection, fault, cause);
     }
 }
 
@@ -183,9 +240,9 @@ pub(crate) struct Replacement {
 impl Replacement {
     /// Waits until the old connection is retired, and another one responds.
     pub(crate) async fn required(&self) {
-        self.old.retired().await;
+        self.old.activity.retired().await;
         // Without a pause, a server that greets with GOAWAY would cause a tight loop of dials.
-        sleep(HEDGE_DELAY.saturating_sub(self.old.age())).await;
+        sleep(HEDGE_DELAY.saturating_sub(self.old.established.elapsed())).await;
         self.balancer.sound_connection(Need::Move).await;
     }
 
@@ -195,7 +252,7 @@ impl Replacement {
         loop {
             tokio::select! {
                 biased;
-                () = old.retired() => return self.required().await,
+                () = old.activity.retired() => return self.required().await,
                 () = balancer.disfavoured(old) => balancer.sound_connection(Need::Renewal).await,
             }
             if !balancer.prefers(old) {
@@ -203,67 +260,4 @@ impl Replacement {
             }
         }
     }
-}
-
-/// The connection and the token of a stream.
-pub(crate) struct Origin {
-    pub channel: Channel,
-    pub slot: StreamSlot,
-    pub progress: Progress,
-    pub head: Head,
-    pub tenure: Option<u64>,
-    /// Set when the client has a user.
-    pub token: Option<(Arc<Auth>, Token)>,
-}
-
-impl Origin {
-    fn error(&self, failure: Failure, effect: Effect) -> Error {
-        let failure = self
-            .channel
-            .balancer
-            .routes
-            .interpret(self.head.path, failure);
-        if Classification::of(&failure, effect).endpoint_at_fault {
-            self.channel.record_fault(&self.slot.connection, &failure);
-        }
-        self.refused(failure, effect)
-    }
-
-    fn eject(&self, fault: Fault, cause: &str) {
-        self.channel
-            .balancer
-            .eject(&self.slot.connection, fault, cause);
-    }
-
-    fn refused(&self, failure: Failure, effect: Effect) -> Error {
-        let classification = Classification::of(&failure, effect);
-        let mut error = Error::new(failure, effect, self.slot.connection.name());
-        if let Some((auth, token)) = &self.token
-            && classification.stale_token
-        {
-            // The next stream is opened with a new token.
-            auth.invalidate(token);
-            error.retryable = true;
-        }
-        error
-    }
-}
-
-/// Splits a raw stream into typed halves.
-pub(crate) fn halves<Q, A>(
-    raw: RawStream,
-    effect: Effect,
-    origin: Origin,
-) -> (Sender<Q>, Receiver<A>) {
-    let sender = Sender {
-        send: raw.send,
-        messages: PhantomData,
-    };
-    let receiver = Receiver {
-        responses: raw.responses,
-        effect,
-        origin: Box::new(origin),
-        messages: PhantomData,
-    };
-    (sender, receiver)
 }

@@ -1,84 +1,74 @@
 //! Updates the endpoints from the cluster's member list, periodically or on request. `balancer/`
 //! describes how they replace the configured endpoints.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{MemberListRequest, MemberListResponse};
-use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
+use crate::channel::task::Task;
 use crate::channel::{Address, Channel, rpc};
 use crate::error::{Kind, Result};
-use crate::mutex::Mutex;
 use crate::options::CallOptions;
+use crate::settings::Settings;
 
 /// The task for periodic updates. It starts with the first call, and ends when this value is
 /// dropped or the client is closed.
 pub(crate) struct MemberSync {
     interval: Duration,
     options: CallOptions,
-    task: Mutex<Option<AbortHandle>>,
+    task: OnceLock<Task>,
 }
 
 impl MemberSync {
-    pub(crate) fn new(interval: Duration, options: CallOptions) -> MemberSync {
-        MemberSync {
-            interval,
-            options,
-            task: Mutex::new(None),
-        }
+    /// `None` if the settings ask for no updates.
+    pub(crate) fn new(settings: &Settings) -> Option<MemberSync> {
+        Some(MemberSync {
+            interval: settings.sync_interval?,
+            options: settings.call,
+            task: OnceLock::new(),
+        })
     }
+}
 
-    /// Starts the task if it is not running.
-    pub(crate) fn start(&self, channel: &Channel) {
-        let mut task = self.task.lock();
-        if task.is_some() {
+impl Channel {
+    pub(in crate::channel) fn start_member_sync(&self) {
+        let Some(sync) = &self.member_sync else {
             return;
-        }
-        let (interval, options) = (self.interval, self.options);
-        let tasks = channel.tasks();
-        // Without `member_sync`, because the task would otherwise keep itself alive.
-        let channel = Channel {
-            member_sync: None,
-            is_for_waiting_thread: false,
-            ..channel.clone()
         };
-        let running = tasks.spawn(async move {
-            let mut was_failing = false;
-            while !channel.balancer.is_closed() {
-                let failure = sync(&channel, &options).await.err();
-                let failure = failure.filter(|error| error.kind != Kind::Closed);
-                if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
-                    tracing::warn!(%error, "could not update the endpoints from the member list; retrying");
-                }
-                was_failing = failure.is_some();
-                sleep(interval).await;
-            }
+        sync.task.get_or_init(|| {
+            // Without `member_sync`, because the task would otherwise keep itself alive.
+            let channel = Channel::on(self.balancer.clone(), self.identity.clone());
+            let updates = channel.sync_every(sync.interval, sync.options);
+            Task(self.balancer.tasks.spawn(updates).abort_handle())
         });
-        *task = Some(running.abort_handle());
     }
-}
 
-impl Drop for MemberSync {
-    fn drop(&mut self) {
-        if let Some(task) = self.task.get_mut() {
-            task.abort();
+    async fn sync_every(self, interval: Duration, options: CallOptions) {
+        let mut was_failing = false;
+        while !self.balancer.is_closed() {
+            let failure = self.sync(&options).await.err();
+            let failure = failure.filter(|error| error.kind != Kind::Closed);
+            if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+                tracing::warn!(%error, "could not update the endpoints from the member list; retrying");
+            }
+            was_failing = failure.is_some();
+            sleep(interval).await;
         }
     }
-}
 
-/// Reads the member list and uses the members' client URLs for later connections. A list without
-/// valid URLs changes nothing.
-///
-/// # Errors
-/// See [`Channel::call`].
-pub(crate) async fn sync(channel: &Channel, options: &CallOptions) -> Result<()> {
-    let request = MemberListRequest { linearizable: true };
-    let response = channel.call(&rpc::MEMBER_LIST, &request, options);
-    channel
-        .balancer
-        .set_members(client_addresses(Box::pin(response).await?));
-    Ok(())
+    /// Uses the members' client URLs for later connections, and returns the endpoints. A list
+    /// without valid URLs changes nothing.
+    ///
+    /// # Errors
+    /// See [`Channel::call`].
+    pub(crate) async fn sync(&self, options: &CallOptions) -> Result<Vec<String>> {
+        let request = MemberListRequest { linearizable: true };
+        let members = self.call(&rpc::MEMBER_LIST, &request, options).await?;
+        self.balancer.set_members(client_addresses(members));
+        Ok(self.balancer.names())
+    }
 }
 
 /// The client URLs of started voting members. Learners do not serve clients.

@@ -17,6 +17,8 @@ pub(crate) struct Address {
     /// The endpoint as the user wrote it.
     name: String,
     pub(crate) target: Target,
+    /// The `:scheme` header of requests.
+    pub(crate) scheme: Scheme,
     /// The `:authority` header of requests.
     pub(crate) authority: Authority,
     /// One address of the host, once its name has been looked up.
@@ -26,11 +28,8 @@ pub(crate) struct Address {
 /// How to connect to the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
-    Tcp {
-        host: String,
-        port: u16,
-        encrypted: bool,
-    },
+    /// The host and the port.
+    Tcp(String, u16),
     Unix(PathBuf),
 }
 
@@ -40,66 +39,21 @@ const LOCALHOST: &str = "127.0.0.1";
 pub(crate) const NEEDS_TLS: &str = "https needs the Cargo feature `tls` of keystead-client";
 
 impl Address {
-    /// # Errors
-    /// `InvalidArgument`: this build cannot connect to the endpoint.
-    pub(crate) fn check_supported(&self) -> Result<()> {
-        if self.scheme() == Scheme::HTTPS && !cfg!(feature = "tls") {
-            return Err(Error::invalid(format!(
-                "endpoint {:?}: {NEEDS_TLS}",
-                self.name
-            )));
-        }
-        Ok(())
-    }
-
     /// Parses `https://host:port`, `http://host:port`, `host:port`, `:port` or `unix:///path`. A
     /// path after the port is ignored, as in Go's client, because the URLs of proxies have one.
     ///
     /// # Errors
     /// `InvalidArgument`: the endpoint has none of these forms.
     pub(crate) fn parse(name: &str) -> Result<Address> {
-        let refuse = |why: &str| {
-            let origin =
-                variable_of(name).map_or_else(String::new, |variable| format!(" in {variable}"));
+        let (target, scheme, authority) = split(name).map_err(|why| {
+            let origin = variable_of(name).map_or_else(String::new, |it| format!(" in {it}"));
             Error::invalid(format!("endpoint {name:?}{origin}: {why}"))
-        };
-        if let Some(path) = name.strip_prefix("unix://").or(name.strip_prefix("unix:")) {
-            if let Some(why) = platform::NO_UNIX_SOCKETS {
-                return Err(refuse(why));
-            }
-            if path.is_empty() {
-                return Err(refuse("the path of the socket is missing"));
-            }
-            return Ok(Address {
-                name: name.to_owned(),
-                target: Target::Unix(path.into()),
-                authority: Authority::from_static("localhost"),
-                resolved: None,
-            });
-        }
-        let (scheme, rest) = name.split_once("://").unwrap_or(("http", name));
-        // As in Go, an address without a host means this host.
-        let host = if rest.starts_with(':') { LOCALHOST } else { "" };
-        let uri = format!("{scheme}://{host}{rest}").parse::<Uri>();
-        let uri = uri.map_err(|error| refuse(&error.to_string()))?;
-        let encrypted = match scheme.to_ascii_lowercase().as_str() {
-            "http" => false,
-            "https" => true,
-            _ => return Err(refuse("the scheme must be http, https or unix")),
-        };
-        let host = uri.host().filter(|host| !host.is_empty());
-        let host = host.ok_or_else(|| refuse("the host is missing"))?;
-        let authority = uri
-            .authority()
-            .ok_or_else(|| refuse("the host is missing"))?;
+        })?;
         Ok(Address {
             name: name.to_owned(),
-            target: Target::Tcp {
-                host: host.trim_matches(['[', ']']).to_owned(),
-                port: uri.port_u16().unwrap_or(DEFAULT_PORT),
-                encrypted,
-            },
-            authority: authority.clone(),
+            target,
+            scheme,
+            authority,
             resolved: None,
         })
     }
@@ -107,10 +61,10 @@ impl Address {
     /// The host and the port, if the host is a name.
     pub(crate) fn host_name(&self) -> Option<(String, u16)> {
         match &self.target {
-            Target::Tcp { host, port, .. } if host.parse::<IpAddr>().is_err() => {
+            Target::Tcp(host, port) if host.parse::<IpAddr>().is_err() => {
                 Some((host.clone(), *port))
             }
-            Target::Tcp { .. } | Target::Unix(_) => None,
+            Target::Tcp(..) | Target::Unix(_) => None,
         }
     }
 
@@ -126,20 +80,36 @@ impl Address {
         self.name == other.name
     }
 
-    /// The `:scheme` header of requests.
-    pub(crate) fn scheme(&self) -> Scheme {
-        match self.target {
-            Target::Tcp {
-                encrypted: true, ..
-            } => Scheme::HTTPS,
-            Target::Tcp { .. } | Target::Unix(_) => Scheme::HTTP,
-        }
-    }
-
     /// The endpoint as the user wrote it.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
+}
+
+fn split(name: &str) -> Result<(Target, Scheme, Authority), String> {
+    if let Some(path) = name.strip_prefix("unix://").or(name.strip_prefix("unix:")) {
+        let authority = Authority::from_static("localhost");
+        return match platform::NO_UNIX_SOCKETS {
+            Some(why) => Err(why.into()),
+            None if path.is_empty() => Err("the path of the socket is missing".into()),
+            None => Ok((Target::Unix(path.into()), Scheme::HTTP, authority)),
+        };
+    }
+
+    let (scheme, rest) = name.split_once("://").unwrap_or(("http", name));
+    // As in Go, an address without a host means this host.
+    let host = if rest.starts_with(':') { LOCALHOST } else { "" };
+    let uri = Uri::try_from(format!("{scheme}://{host}{rest}")).map_err(|it| it.to_string())?;
+    let scheme = match scheme.to_ascii_lowercase().as_str() {
+        "http" => Scheme::HTTP,
+        "https" => Scheme::HTTPS,
+        _ => return Err("the scheme must be http, https or unix".into()),
+    };
+    let authority = uri.authority().filter(|it| !it.host().is_empty());
+    let authority = authority.ok_or("the host is missing")?;
+    let host = authority.host().trim_matches(['[', ']']).to_owned();
+    let port = authority.port_u16().unwrap_or(DEFAULT_PORT);
+    Ok((Target::Tcp(host, port), scheme, authority.clone()))
 }
 
 impl fmt::Display for Address {
@@ -166,12 +136,9 @@ mod tests {
             ("https://:2380", "127.0.0.1", 2380, true),
             ("http://etcd.example/v3?x=1", "etcd.example", 2379, false),
         ] {
-            let target = Target::Tcp {
-                host: host.to_owned(),
-                port,
-                encrypted,
-            };
-            assert_eq!(Address::parse(name)?.target, target, "{name}");
+            let address = Address::parse(name)?;
+            assert_eq!(address.target, Target::Tcp(host.to_owned(), port), "{name}");
+            assert_eq!(address.scheme == Scheme::HTTPS, encrypted, "{name}");
         }
         for name in ["unix:///run/etcd.sock", "unix:/run/etcd.sock"] {
             let target = Address::parse(name).map(|address| address.target);

@@ -1,6 +1,8 @@
 //! The configured endpoints, from which DNS and the member list lead to others.
 
-use super::address::Address;
+use http::uri::Scheme;
+
+use super::address::{Address, NEEDS_TLS};
 use super::srv::Srv;
 use crate::error::{Error, Result};
 
@@ -17,18 +19,19 @@ impl Seeds {
         if endpoints.is_empty() {
             return Err(Error::invalid("a client needs at least one endpoint"));
         }
-        let (mut addresses, mut services) = (Vec::new(), Vec::new());
+        let mut seeds = Seeds::default();
         for name in endpoints {
-            match Srv::parse(name)? {
-                Some(service) => services.push(service),
-                None => addresses.push(Address::parse(name)?),
+            if let Some(service) = Srv::parse(name)? {
+                seeds.services.push(service);
+                continue;
             }
+            let address = Address::parse(name)?;
+            if address.scheme == Scheme::HTTPS && !cfg!(feature = "tls") {
+                return Err(Error::invalid(format!("endpoint {name:?}: {NEEDS_TLS}")));
+            }
+            seeds.addresses.push(address);
         }
-        addresses.iter().try_for_each(Address::check_supported)?;
-        Ok(Seeds {
-            addresses,
-            services,
-        })
+        Ok(seeds)
     }
 
     /// The endpoints as the user wrote them.

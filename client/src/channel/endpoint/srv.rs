@@ -5,26 +5,21 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-#[cfg(feature = "srv")]
-use keystead_lookup::Dns;
 use keystead_tls::fork_gate::poll_without_fork;
 use tokio::time::timeout;
 
-use super::address::Address;
-use crate::channel::Failure;
-use crate::channel::rpc::Effect;
+use crate::channel::{Address, Effect, Failure};
 use crate::error::{Error, Result};
 use crate::options::ConnectOptions;
 
-/// An endpoint `srv://domain` or `srv://domain/name`.
+/// An endpoint `srv://domain` or `srv://domain/name`. The name distinguishes several clusters in one
+/// domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Srv {
     /// The endpoint as the user wrote it.
     pub name: String,
-    domain: String,
-    /// Distinguishes several clusters in one domain. It is appended to the service name after a
-    /// dash.
-    suffix: String,
+    /// The names to look up, with the scheme of the endpoints that they lead to.
+    queries: [(String, &'static str); 2],
 }
 
 /// Resolves every `srv://` endpoint in `options` and returns the resulting list, TLS endpoints
@@ -41,10 +36,8 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
             found.push(name.clone());
             continue;
         };
-        let asked = service.look_up(
-            &options.nameservers,
-            options.decode_dial_timeout().timeout(),
-        );
+        let limit = options.decode_dial_timeout().timeout();
+        let asked = service.look_up(&options.nameservers, limit);
         let addresses = asked.await.map_err(|error| {
             Error::new(Failure::Unreachable(error.to_string()), Effect::Read, "")
         })?;
@@ -54,11 +47,7 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
 }
 
 /// etcd's service names for client ports, with the scheme of each.
-#[cfg(feature = "srv")]
 const SERVICES: [(&str, &str); 2] = [("etcd-client-ssl", "https"), ("etcd-client", "http")];
-/// The most endpoints taken from DNS. No cluster has this many members.
-#[cfg(feature = "srv")]
-const MAX_TARGETS: usize = 64;
 const NEEDS_SRV: &str = "srv:// needs the Cargo feature `srv` of keystead-client";
 
 impl Srv {
@@ -71,32 +60,18 @@ impl Srv {
             return Ok(None);
         };
         let (domain, suffix) = rest.split_once('/').unwrap_or((rest, ""));
-        let plain = |part: &str| {
-            let mut bytes = part.bytes();
-            bytes.all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-        };
-        if domain.is_empty() || !plain(domain) || !plain(suffix) {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        if domain.is_empty() || !domain.bytes().chain(suffix.bytes()).all(is_plain) {
             let message = format!("endpoint {name:?}: must be srv://domain or srv://domain/name");
             return Err(Error::invalid(message));
         }
         if !cfg!(feature = "srv") {
             return Err(Error::invalid(format!("endpoint {name:?}: {NEEDS_SRV}")));
         }
-        Ok(Some(Srv {
-            name: name.to_owned(),
-            domain: domain.to_owned(),
-            suffix: suffix.to_owned(),
-        }))
-    }
-
-    /// The names to look up, with the scheme of the endpoints they lead to.
-    #[cfg(feature = "srv")]
-    fn queries(&self) -> [(String, &'static str); 2] {
-        SERVICES.map(|(service, scheme)| {
-            let dash = if self.suffix.is_empty() { "" } else { "-" };
-            let (suffix, domain) = (&self.suffix, &self.domain);
-            (format!("_{service}{dash}{suffix}._tcp.{domain}"), scheme)
-        })
+        let dash = if suffix.is_empty() { "" } else { "-" };
+        let query = |(service, scheme)| (format!("_{service}{dash}{suffix}._tcp.{domain}"), scheme);
+        let (name, queries) = (name.to_owned(), SERVICES.map(query));
+        Ok(Some(Srv { name, queries }))
     }
 
     /// Looks up the members' endpoints. Those with TLS come first, as in etcd's clients.
@@ -109,16 +84,10 @@ impl Srv {
         limit: Duration,
     ) -> io::Result<Vec<Address>> {
         // The resolver initializes several statics on first use.
-        let found = timeout(
-            limit,
-            poll_without_fork(Box::pin(self.resolve(nameservers))),
-        )
-        .await;
-        let found = found.unwrap_or_else(|_| {
-            Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                format!("no response within {limit:?}"),
-            ))
+        let lookup = poll_without_fork(Box::pin(self.resolve(nameservers)));
+        let found = timeout(limit, lookup).await.unwrap_or_else(|_| {
+            let text = format!("no response within {limit:?}");
+            Err(io::Error::new(io::ErrorKind::TimedOut, text))
         });
         found.map_err(|error| io::Error::new(error.kind(), format!("{error} ({})", self.name)))
     }
@@ -130,15 +99,22 @@ impl Srv {
 
     #[cfg(feature = "srv")]
     async fn resolve(&self, nameservers: &[SocketAddr]) -> io::Result<Vec<Address>> {
+        use keystead_lookup::Dns;
+        /// The most endpoints taken from DNS. No cluster has this many members.
+        const MAX_TARGETS: usize = 64;
+
         // Reads the system's configuration every time, because it may change while the process
         // runs.
         let dns = Dns::new(nameservers).map_err(io::Error::other)?;
         let (mut found, mut errors) = (Vec::new(), Vec::new());
-        let [encrypted, plain] = self.queries();
+        let [encrypted, plain] = &self.queries;
         let answers = tokio::join!(dns.srv(&encrypted.0), dns.srv(&plain.0));
         for (answer, scheme) in [(answers.0, encrypted.1), (answers.1, plain.1)] {
             match answer {
-                Ok(targets) => found.extend(addresses(targets, scheme)),
+                Ok(targets) => found.extend(targets.iter().filter_map(|(host, port)| {
+                    let host = host.trim_end_matches('.');
+                    Address::parse(&format!("{scheme}://{host}:{port}")).ok()
+                })),
                 Err(error) => errors.push(error),
             }
         }
@@ -156,14 +132,6 @@ impl Srv {
         let message = format!("dns lookup errors: {}", errors.join(" and "));
         Err(io::Error::new(kind, message))
     }
-}
-
-#[cfg(feature = "srv")]
-fn addresses(targets: Vec<(String, u16)>, scheme: &'static str) -> impl Iterator<Item = Address> {
-    targets.into_iter().filter_map(move |(host, port)| {
-        let host = host.trim_end_matches('.');
-        Address::parse(&format!("{scheme}://{host}:{port}")).ok()
-    })
 }
 
 #[cfg(test)]
@@ -185,7 +153,7 @@ mod tests {
             ),
         ] {
             let srv = Srv::parse(name)?.expect("valid");
-            let asked = srv.queries();
+            let asked = srv.queries;
             assert_eq!(
                 asked,
                 [(first.to_owned(), "https"), (second.to_owned(), "http")]

@@ -9,6 +9,11 @@ use crate::channel::endpoint::address::Address;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Id(pub(super) u64);
 
+impl Id {
+    /// That of a connection that the policy does not know.
+    pub(crate) const NONE: Id = Id(0);
+}
+
 /// Where a connection leads, according to the header of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Member {

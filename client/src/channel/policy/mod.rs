@@ -32,9 +32,7 @@ use tokio::time::Instant;
 use self::dialling::{Dial, Listing};
 pub(crate) use self::dialling::{HEDGE_DELAY, PATIENCE};
 pub(super) use self::endpoints::Endpoints;
-pub(super) use self::event::{
-    Action, Closure, Event, Fault, Id, Member, Need, Probe, Proof, Unreachable,
-};
+pub(crate) use self::event::*;
 use self::upkeep::Upkeep;
 use super::endpoint::address::Address;
 use crate::backoff::{ATTEMPTS, Backoff};
@@ -49,7 +47,7 @@ pub(super) struct Policy {
     now: Instant,
     dial_timeout: DialTimeout,
     needs: BTreeMap<Need, usize>,
-    endpoints: Endpoints,
+    pub endpoints: Endpoints,
     listing: Listing,
     /// Oldest first.
     dials: Vec<Dial>,
@@ -59,7 +57,8 @@ pub(super) struct Policy {
     upkeep: Upkeep,
     last_id: Id,
     actions: Vec<Action>,
-    next_tick: Option<Instant>,
+    /// When [`Event::Tick`] is due.
+    pub next_tick: Option<Instant>,
 }
 
 /// An open connection.
@@ -81,6 +80,8 @@ pub(super) enum State {
     Serving,
     Suspect(Fault),
 }
+
+const SILENT: State = State::Suspect(Fault::Silent);
 
 #[derive(Default)]
 struct Episode {
@@ -123,15 +124,6 @@ impl Policy {
         self.search();
         self.keep_up();
         std::mem::take(&mut self.actions)
-    }
-
-    /// When [`Event::Tick`] is due.
-    pub(super) fn next_tick(&self) -> Option<Instant> {
-        self.next_tick
-    }
-
-    pub(super) fn endpoints(&self) -> &Endpoints {
-        &self.endpoints
     }
 
     pub(super) fn active(&self) -> Option<(Id, State)> {
@@ -182,10 +174,11 @@ impl Policy {
             })
     }
 
-    pub(super) fn has_silent_connection(&self) -> bool {
-        self.open
-            .iter()
-            .any(|it| it.state == State::Suspect(Fault::Silent))
+    /// How long a login may take before it is sent again. `None` unless sessions depend on it and
+    /// a response is overdue.
+    pub(super) fn login_budget(&self) -> Option<Duration> {
+        let is_overdue = self.open.iter().any(|it| it.state == SILENT);
+        is_overdue.then_some(self.session_pace()?.max(HEDGE_DELAY))
     }
 
     pub(super) fn needs(&self, need: Need) -> bool {

@@ -1,181 +1,107 @@
-//! Counts what happens on a connection, so that its driver knows when to ping and when to yield.
+//! The state of a connection, which its socket, its calls, its pings and the balancer share.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use crate::channel::policy::Closure;
+use crate::channel::task::until;
 use crate::mutex::Mutex;
 
-/// Counters that the calls on a connection share with its driver.
+/// Holding it does not keep the connection open.
 #[derive(Default)]
 pub(crate) struct Activity {
+    /// No other lock is taken while this one is held.
+    pub state: Mutex<ConnectionState>,
+    closure_changed: Notify,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ConnectionState {
+    /// `None` while it takes new calls.
+    pub closure: Option<Closure>,
+
     /// The number of reads from the socket that returned data.
-    reads: AtomicU64,
+    pub reads: u64,
     /// The number of those reads that were the first after a write.
-    round_trips: AtomicU64,
+    pub round_trips: u64,
     /// Nothing was read since the last write.
-    wrote_last: AtomicBool,
-    partial_frame: Mutex<Option<Instant>>,
+    pub wrote_last: bool,
     /// The bytes that the socket has accepted.
-    sent_bytes: AtomicU64,
+    pub sent_bytes: u64,
+    /// When an incomplete frame last grew.
+    pub partial_frame: Option<Instant>,
     /// When a slow upload last advanced.
-    uploaded: Mutex<Option<Instant>>,
-    /// Running calls and streams.
-    active: AtomicU32,
-    /// Running calls with a single response.
-    calls: AtomicU32,
-    /// Set at the end: whether a call or stream was running.
-    ended: OnceLock<bool>,
-    carries_renewals: AtomicBool,
-    /// The client has no connection that works better.
-    pub is_last_resort: AtomicBool,
-    is_retired: AtomicBool,
-    /// Notified when it ends or is retired.
-    changed: Notify,
-    driver: OnceLock<AbortHandle>,
+    pub uploaded: Option<Instant>,
+
+    /// Open streams, including those of unary calls.
+    pub streams: usize,
+    pub unary_calls: usize,
+    /// The streams that are set aside for streaming calls.
+    pub reserved: usize,
+    pub carries_renewals: bool,
+    /// A call has succeeded.
+    pub has_responded: bool,
+
+    /// The old DNS answers that have led to its address, and are being looked up again.
+    pub unconfirmed_names: usize,
+    /// A fault has been reported since the balancer last gave it to a caller.
+    pub is_ejected: bool,
+    pub is_spare: bool,
+    /// No other connection works, so closing this one early would only cost a handshake.
+    pub is_last_resort: bool,
+}
+
+impl ConnectionState {
+    /// Whether the server may owe a response.
+    pub(super) fn awaits_response(&self) -> bool {
+        self.wrote_last || self.unary_calls > 0
+    }
 }
 
 impl Activity {
-    /// Records that data was read from the socket.
-    pub(super) fn record_read(&self, ends_inside_frame: bool) {
-        self.reads.fetch_add(1, Ordering::Relaxed);
-        if self.wrote_last.swap(false, Ordering::Relaxed) {
-            self.round_trips.fetch_add(1, Ordering::Relaxed);
-        }
-        *self.partial_frame.lock() = ends_inside_frame.then(Instant::now);
-    }
-
-    /// Records that data was written to the socket.
-    pub(super) fn record_write(&self) {
-        self.wrote_last.store(true, Ordering::Relaxed);
-    }
-
-    /// A number that changes whenever data arrives after a write.
-    pub(super) fn round_trips(&self) -> u64 {
-        self.round_trips.load(Ordering::Relaxed)
-    }
-
-    /// Whether the server may owe a response.
-    pub(super) fn awaits_response(&self) -> bool {
-        self.wrote_last.load(Ordering::Relaxed) || self.calls.load(Ordering::Relaxed) > 0
-    }
-
-    pub(super) fn record_renewals(&self) {
-        self.carries_renewals.store(true, Ordering::Relaxed);
-    }
-
-    /// Whether only the end of the connection would make its users fail over. A late renewal moves
-    /// the streams by itself, but not a unary call.
-    pub(super) fn depends_on_pings(&self) -> bool {
-        !self.carries_renewals.load(Ordering::Relaxed) || self.calls.load(Ordering::Relaxed) > 0
-    }
-
-    pub(super) fn record_sent(&self, bytes: usize) {
-        self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
-    pub(super) fn sent_bytes(&self) -> u64 {
-        self.sent_bytes.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn record_upload(&self) {
-        *self.uploaded.lock() = Some(Instant::now());
-    }
-
-    /// When a transfer that holds up all calls last advanced: an incomplete frame, or an upload.
-    pub(super) fn last_transfer(&self) -> Option<Instant> {
-        let uploaded = *self.uploaded.lock();
-        uploaded.max(*self.partial_frame.lock())
-    }
-
-    /// A number that changes whenever data arrives.
-    pub(super) fn reads(&self) -> u64 {
-        self.reads.load(Ordering::Relaxed)
-    }
-
-    /// Whether a call or stream is running.
-    pub(super) fn is_in_use(&self) -> bool {
-        self.active.load(Ordering::Relaxed) > 0
-    }
-
     pub(super) fn end(&self) {
-        let _ = self.ended.set(self.is_in_use());
-        self.changed.notify_waiters();
+        let mut state = self.state.lock();
+        state.closure = state.closure.or(match state.streams {
+            0 => Some(Closure::Idle),
+            _ => Some(Closure::Broken),
+        });
+        drop(state);
+        self.closure_changed.notify_waiters();
     }
 
-    pub(super) fn set_driver(&self, task: AbortHandle) {
-        let _ = self.driver.set(task);
+    /// Makes the streams move to another connection, as after a GOAWAY.
+    pub(crate) fn retire(&self) {
+        self.state.lock().closure = Some(Closure::Retired);
+        self.closure_changed.notify_waiters();
     }
 
-    pub(super) fn abort_driver(&self) {
-        self.end();
-        if let Some(task) = self.driver.get() {
-            task.abort();
-        }
+    /// Waits until the connection takes no more calls.
+    pub(crate) async fn closed(&self) {
+        until(&self.closure_changed, || self.state.lock().closure).await;
     }
 
-    pub(super) fn has_ended(&self) -> bool {
-        self.ended.get().is_some()
+    pub(crate) async fn retired(&self) {
+        let is_retired = || self.state.lock().closure == Some(Closure::Retired);
+        until(&self.closure_changed, || is_retired().then_some(())).await;
     }
 
-    pub(super) fn has_ended_in_use(&self) -> bool {
-        self.ended.get() == Some(&true)
-    }
-
-    pub(super) fn retire(&self) {
-        self.is_retired.store(true, Ordering::Release);
-        self.changed.notify_waiters();
-    }
-
-    pub(super) fn is_retired(&self) -> bool {
-        self.is_retired.load(Ordering::Acquire)
-    }
-
-    pub(super) async fn until(&self, has_happened: fn(&Activity) -> bool) {
-        loop {
-            let changed = self.changed.notified();
-            if has_happened(self) {
-                return;
-            }
-            changed.await;
-        }
-    }
-
-    /// Counts a running call or stream until the returned guard is dropped.
-    pub(super) fn wait(self: &Arc<Self>) -> Waiting {
-        self.active.fetch_add(1, Ordering::Relaxed);
-        Waiting(self.clone())
-    }
-
-    /// At most one unary call is running.
-    pub(super) fn is_lone(&self) -> bool {
-        self.calls.load(Ordering::Relaxed) <= 1
-    }
-
-    /// Counts a unary call until the returned guard is dropped.
-    pub(super) fn call(&self) -> Calling<'_> {
-        self.calls.fetch_add(1, Ordering::Relaxed);
-        Calling(self)
+    /// Increments a counter until the guard is dropped. Also returns the counter's new value.
+    pub(crate) fn count(self: &Arc<Self>, counter: Counter) -> (Counted, usize) {
+        let mut state = self.state.lock();
+        *counter(&mut state) += 1;
+        (Counted(self.clone(), counter), *counter(&mut state))
     }
 }
 
-/// Counts a running call or stream.
-pub(super) struct Waiting(Arc<Activity>);
+type Counter = fn(&mut ConnectionState) -> &mut usize;
 
-impl Drop for Waiting {
+/// See [`Activity::count`].
+pub(crate) struct Counted(Arc<Activity>, Counter);
+
+impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.active.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// Counts a running unary call.
-pub(super) struct Calling<'a>(&'a Activity);
-
-impl Drop for Calling<'_> {
-    fn drop(&mut self) {
-        self.0.calls.fetch_sub(1, Ordering::Relaxed);
+        *self.1(&mut self.0.state.lock()) -= 1;
     }
 }

@@ -9,7 +9,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use keystead_proto::etcdserverpb::{TxnRequest, TxnResponse};
+use keystead_proto::etcdserverpb::TxnResponse;
 
 use super::connection::{Connection, Head};
 use crate::channel::{frame, rpc};
@@ -72,16 +72,8 @@ impl ClusterCheck {
 
 /// An empty transaction needs neither a login nor a leader.
 async fn cluster_id(connection: &Connection) -> io::Result<u64> {
-    let head = Head {
-        path: rpc::READ_TXN.path,
-        requires_leader: false,
-        token: None,
-    };
-    let response = async {
-        let request = frame::encode(&TxnRequest::default())?;
-        frame::decode::<TxnResponse>(connection.unary(&head, request, &mut false, None).await?)
-    };
-    match response.await {
+    let response = connection.ask(&Head::new(rpc::READ_TXN.path, false)).await;
+    match response.and_then(frame::decode::<TxnResponse>) {
         Ok(response) => Ok(response.header.unwrap_or_default().cluster_id),
         Err(failure) => Err(io::Error::other(format!(
             "the profile has another cluster's CA, and the cluster ID is unknown: {}",

@@ -2,12 +2,13 @@
 //! `/version`.
 
 use std::io;
+use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::lookup_host;
+use tokio::task::JoinSet;
 
 use super::dial::open_socket;
-use super::race::first_of;
 use super::tls::Encryption;
 use crate::channel::endpoint::address::Address;
 use crate::error::Result;
@@ -16,7 +17,7 @@ use crate::options::{Pem, Tls};
 /// Opens sockets to one endpoint, with a client's certificates. The caller speaks HTTP/1.1 on them.
 pub struct HttpDialler {
     address: Address,
-    encryption: Encryption,
+    encryption: Arc<Encryption>,
 }
 
 debug_fields!(HttpDialler, |it| host: it.host());
@@ -29,7 +30,7 @@ impl HttpDialler {
     pub fn new(endpoint: &str, tls: Tls) -> Result<HttpDialler> {
         Ok(HttpDialler {
             address: Address::parse(endpoint)?,
-            encryption: Encryption::new(tls, &Pem::default(), "http/1.1")?,
+            encryption: Encryption::new(tls, &Pem::default(), "http/1.1")?.into(),
         })
     }
 
@@ -47,12 +48,14 @@ impl HttpDialler {
             Some(host) => Vec::from_iter(lookup_host(host).await?.map(|it| self.address.at(it))),
             None => vec![self.address.clone()],
         };
-        let dial = |address| Box::pin(open_socket(address, &self.encryption, || ()));
-        let mut dials = Vec::from_iter(addresses.iter().map(dial));
+        let mut dials = JoinSet::from_iter(addresses.into_iter().map(|address| {
+            let encryption = self.encryption.clone();
+            async move { open_socket(&address, &encryption, || ()).await }
+        }));
         let mut failure = io::ErrorKind::AddrNotAvailable.into();
-        while !dials.is_empty() {
-            match first_of(&mut dials).await {
-                Ok(dialled) => return Ok(dialled.socket),
+        while let Some(dialled) = dials.join_next().await {
+            match dialled? {
+                Ok((socket, ..)) => return Ok(socket),
                 Err(error) => failure = error,
             }
         }

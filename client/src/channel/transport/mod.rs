@@ -1,18 +1,17 @@
 //! One connection to one address: its socket, TLS, HTTP/2 and pings. Nothing here retries a call or
 //! chooses an address.
 
-mod activity;
-pub(super) mod cluster_check;
-mod confirmation;
+pub(super) mod activity;
+mod cluster_check;
 pub(super) mod connection;
+mod connection_task;
 pub(super) mod dial;
 pub(crate) mod http1;
 #[cfg(all(test, unix))]
 pub(crate) mod in_memory;
-pub(super) mod keepalive;
+mod keepalive;
 pub(super) mod progress;
-mod race;
 mod socket;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
-pub(super) mod tls;
+mod tls;
 mod upload;

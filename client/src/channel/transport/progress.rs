@@ -43,7 +43,8 @@ impl Progress {
             return start;
         }
         let state = self.0.lock();
-        let transfer = state.connection.as_ref().and_then(|it| it.last_transfer());
+        let connection = state.connection.as_ref().map(|it| *it.state.lock());
+        let transfer = connection.and_then(|it| it.partial_frame.max(it.uploaded));
         state.received.max(transfer).unwrap_or(start).max(start)
     }
 

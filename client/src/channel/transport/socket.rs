@@ -1,14 +1,16 @@
-//! The socket of a connection. It counts received data and buffers writes until h2 flushes. Without
-//! this buffer, h2 writes every message above 256 bytes separately from its header. With a socket
-//! that does not support vectored writes that limit is 1 KiB, and here header and payload leave in
-//! one write.
+//! The socket of a connection: it records its traffic, and buffers writes until h2 flushes.
+//!
+//! It offers vectored writes neither to h2 nor to TLS. With them, h2 flushes after every message
+//! above 256 bytes instead of 1 KiB. TLS would call `writev`, which raises SIGPIPE when the server
+//! has closed the connection, and that signal ends a host program in C.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
+use tokio::time::Instant;
 
 use super::activity::Activity;
 use super::progress::FrameBoundaries;
@@ -16,105 +18,82 @@ use super::tls::mark_untrusted;
 use crate::platform::public::RegisteredDescriptor;
 
 /// The transport of a connection.
-pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// The most bytes buffered between flushes.
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
-/// The buffer capacity that an idle connection keeps, equal to h2's own buffer.
-const IDLE_CAPACITY_BYTES: usize = 16 << 10;
 
-/// The socket that h2 reads and writes.
-pub(crate) struct BufferedSocket {
-    /// Dropped before the socket, because the descriptor's number may be reused as soon as the
-    /// socket is closed.
-    _registered: RegisteredDescriptor,
-    socket: Box<dyn Socket>,
-    activity: Arc<Activity>,
-    frames: FrameBoundaries,
-    /// Bytes written by h2. The first `sent` of them have reached the socket.
-    buffered: Vec<u8>,
-    sent: usize,
+/// A socket that writes one buffer at a time.
+pub(super) struct SingleWrites {
+    /// Dropped first, because the descriptor's number may be reused once the socket is closed.
+    pub registered: Option<RegisteredDescriptor>,
+    socket: Pin<Box<dyn Socket>>,
+    observer: Option<(Arc<Activity>, FrameBoundaries)>,
 }
 
-impl BufferedSocket {
-    pub(super) fn new(
-        socket: Box<dyn Socket>,
-        registered: RegisteredDescriptor,
-        activity: Arc<Activity>,
-    ) -> BufferedSocket {
-        BufferedSocket {
-            _registered: registered,
-            socket,
-            activity,
-            frames: FrameBoundaries::default(),
-            buffered: Vec::new(),
-            sent: 0,
+impl SingleWrites {
+    pub(super) fn new(socket: impl Socket + 'static) -> SingleWrites {
+        SingleWrites {
+            registered: None,
+            socket: Box::pin(socket),
+            observer: None,
         }
     }
 
-    /// Ready when the buffer is empty.
-    fn poll_drain(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.sent < self.buffered.len() {
-            let unsent = &self.buffered[self.sent..];
-            match ready!(Pin::new(&mut self.socket).poll_write(context, unsent))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                written => {
-                    self.sent += written;
-                    self.activity.record_sent(written);
-                }
-            }
-        }
-        self.sent = 0;
-        self.buffered.clear();
-        self.buffered.shrink_to(IDLE_CAPACITY_BYTES);
-        Poll::Ready(Ok(()))
+    /// Records the traffic in `activity`, and adds the buffer.
+    pub(super) fn for_h2(mut self, activity: Arc<Activity>) -> SingleWrites {
+        self.observer = Some((activity, FrameBoundaries::default()));
+        SingleWrites::new(BufWriter::with_capacity(MAX_BUFFERED_BYTES, self))
     }
 }
 
-impl AsyncRead for BufferedSocket {
+impl AsyncRead for SingleWrites {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.socket).poll_read(context, buffer)).map_err(mark_untrusted)?;
-        if buffer.filled().len() > before {
-            let ends_inside_frame = self.frames.advance(&buffer.filled()[before..]);
-            self.activity.record_read(ends_inside_frame);
-            if self.frames.has_seen_goaway {
-                self.activity.retire();
-            }
+        let result = ready!(self.socket.as_mut().poll_read(context, buffer));
+        let Some((activity, frames)) = &mut self.observer else {
+            return Poll::Ready(result);
+        };
+        if let received @ [_, ..] = &buffer.filled()[before..] {
+            let mut state = activity.state.lock();
+            state.reads += 1;
+            state.round_trips += u64::from(std::mem::take(&mut state.wrote_last));
+            state.partial_frame = frames.advance(received).then(Instant::now);
         }
-        Poll::Ready(Ok(()))
+        if frames.has_seen_goaway {
+            activity.retire();
+        }
+        Poll::Ready(result.map_err(mark_untrusted))
     }
 }
 
-impl AsyncWrite for BufferedSocket {
+impl AsyncWrite for SingleWrites {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if self.buffered.len() + bytes.len() > MAX_BUFFERED_BYTES {
-            ready!(self.poll_drain(context))?;
+        let written = ready!(self.socket.as_mut().poll_write(context, bytes))?;
+        if let Some((activity, _)) = &self.observer {
+            let mut state = activity.state.lock();
+            state.wrote_last = true;
+            state.sent_bytes += written as u64;
         }
-        let taken = &bytes[..bytes.len().min(MAX_BUFFERED_BYTES)];
-        self.activity.record_write();
-        self.buffered.extend_from_slice(taken);
-        Poll::Ready(Ok(taken.len()))
+        Poll::Ready(Ok(written))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_drain(context))?;
-        Pin::new(&mut self.socket).poll_flush(context)
+        self.socket.as_mut().poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_drain(context))?;
-        Pin::new(&mut self.socket).poll_shutdown(context)
+        self.socket.as_mut().poll_shutdown(context)
     }
 }
 
@@ -127,14 +106,12 @@ mod tests {
     #[tokio::test]
     async fn a_flush_writes_all_buffered_data_in_order() {
         let (ours, mut theirs) = duplex(1000);
-        let mut socket = BufferedSocket::new(
-            Box::new(ours),
-            RegisteredDescriptor::new(&io::stdin()),
-            Arc::default(),
-        );
+        let activity = Arc::<Activity>::default();
+        let mut socket = SingleWrites::new(ours).for_h2(activity.clone());
         socket.write_all(b"head ").await.expect("buffered");
         socket.write_all(b"payload").await.expect("buffered");
-        assert_eq!(socket.buffered, b"head payload");
+        assert_eq!(activity.state.lock().sent_bytes, 0);
+        assert!(!socket.is_write_vectored());
         socket.flush().await.expect("written");
         let mut read = [0; 12];
         theirs
@@ -147,18 +124,17 @@ mod tests {
     #[tokio::test]
     async fn data_larger_than_the_buffer_is_written_in_order() {
         let (ours, mut theirs) = duplex(1000);
-        let mut socket = BufferedSocket::new(
-            Box::new(ours),
-            RegisteredDescriptor::new(&io::stdin()),
-            Arc::default(),
-        );
+        let activity = Arc::<Activity>::default();
+        let mut socket = SingleWrites::new(ours).for_h2(activity.clone());
         let sent: Vec<u8> = (0..10 * MAX_BUFFERED_BYTES)
             .map(|byte| byte as u8)
             .collect();
         let writing = async {
+            let mut taken = 0;
             for part in sent.chunks(70_001) {
                 socket.write_all(part).await.expect("taken");
-                assert!(socket.buffered.len() <= MAX_BUFFERED_BYTES);
+                taken += part.len();
+                assert!(taken - activity.state.lock().sent_bytes as usize <= MAX_BUFFERED_BYTES);
             }
             socket
                 .shutdown()

@@ -1,15 +1,16 @@
-//! Replaces `tls.rs` in a build without the feature `tls`. An https endpoint fails; it never falls
+//! Replaces `tls/` in a build without the feature `tls`. An https endpoint fails; it never falls
 //! back to plain text.
 
 use std::io;
-
-use tokio::net::TcpStream;
 
 use crate::channel::endpoint::address::NEEDS_TLS;
 use crate::error::Result;
 use crate::options::{Pem, Tls};
 
 pub(crate) struct Encryption;
+
+/// There are no certificates.
+pub(crate) enum Validity {}
 
 impl Encryption {
     pub(crate) fn new(_: Tls, _: &Pem, _alpn: &'static str) -> Result<Encryption> {
@@ -18,13 +19,12 @@ impl Encryption {
 
     /// Only endpoints from DNS or the member list get here. The others are refused when the client
     /// is created.
-    pub(crate) async fn wrap(
-        &self,
-        _host: &str,
-        _: TcpStream,
-        _retire: impl FnOnce(),
-    ) -> io::Result<TcpStream> {
+    pub(crate) async fn wrap<S>(&self, _host: &str, _: S) -> io::Result<(S, Option<Validity>)> {
         Err(io::Error::other(NEEDS_TLS))
+    }
+
+    pub(crate) async fn certificate_changed(&self, used: &Validity) {
+        match *used {}
     }
 }
 

@@ -115,7 +115,11 @@ impl Deployment {
             ..ConnectOptions::new((0..endpoints).map(|number| format!("{number}.{id}.invalid")))
         };
         let client = Client::lazy(options).expect("it is valid");
-        self.record(|state| state.counters.push(client.channel().counters().clone()));
+        self.record(|state| {
+            state
+                .counters
+                .push(client.channel().balancer.counters.clone())
+        });
         client
     }
 

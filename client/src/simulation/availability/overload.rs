@@ -46,7 +46,7 @@ async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Outpu
         (
             registration.expect("it is healthy"),
             cache.expect("it is healthy"),
-            client.channel().counters().clone(),
+            client.channel().balancer.counters.clone(),
         )
     };
     let applications = join_all((0..CLIENTS).map(start)).await;

@@ -75,7 +75,7 @@ impl WatchStream {
             .insert(endpoint.to_owned(), Some(cluster));
         let reported = self.other_clusters.values();
         let agreeing = reported.filter(|id| id.is_none_or(|id| id == cluster));
-        if agreeing.count() < self.handle.channel.endpoints() {
+        if agreeing.count() < self.handle.channel.balancer.endpoints() {
             if before != Some(Some(cluster)) {
                 tracing::warn!(
                     endpoint,
@@ -125,7 +125,7 @@ impl WatchStream {
             if now < due {
                 return Ok(due);
             }
-            self.handle.channel.probes().notify_waiters();
+            self.handle.channel.balancer.probes.notify_waiters();
             stream.ask_progress();
             return Ok(now + timeouts.progress);
         };

@@ -195,7 +195,8 @@ impl StreamHandle {
         drop(registry);
         if starts {
             self.channel
-                .tasks()
+                .balancer
+                .tasks
                 .spawn(WatchStream::new(self.clone()).run());
         }
         self.changed.notify_one();

@@ -253,7 +253,7 @@ impl WatchStream {
                         return end;
                     }
                 }
-                () = handle.channel.probes().notified() => self.probe_with_renewal(stream),
+                () = handle.channel.balancer.probes.notified() => self.probe_with_renewal(stream),
                 () = handle.changed.notified() => {
                     self.examine_changes(Some(stream));
                     if handle.registry.lock().closed {
@@ -344,7 +344,7 @@ impl WatchStream {
     }
 
     fn report(&self, event: WatchEvent, reason: &str) {
-        if let Some(sink) = self.handle.channel.sink() {
+        if let Some(sink) = &self.handle.channel.balancer.dialler.sink {
             sink.get().watch(&WatchChange {
                 event,
                 watches: self.slots.len(),

@@ -3,41 +3,23 @@
 //!
 //! It checks the certificate of the next handshake, so replacing the file ends the warnings.
 
-use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use keystead_tls::{Connector, Expiry, Validity};
-use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use keystead_tls::{Expiry, Validity};
 
 use crate::mutex::Mutex;
 
-const HOUR_SECS: i64 = 60 * 60;
-const DAY_SECS: i64 = 24 * HOUR_SECS;
+const DAY_SECS: i64 = 24 * 60 * 60;
 
 /// The last warning of a client. Its connections share it, so that they do not repeat each other.
-#[derive(Clone)]
-pub(super) struct ExpiryWarning(Arc<Mutex<Option<String>>>);
+#[derive(Default)]
+pub(super) struct ExpiryWarning(Mutex<Option<String>>);
 
 impl ExpiryWarning {
-    pub(super) fn new() -> Self {
-        Self(Arc::new(Mutex::new(None)))
-    }
-
-    /// Checks the certificate now, then every hour, and when it expires.
-    pub(super) async fn run(self, connector: Arc<Connector>) {
-        let read = move || connector.own_validity();
-        while let Ok(Some(certificate)) = spawn_blocking(read.clone()).await {
-            let now = SystemTime::now();
-            if let Some(error) = self.due(&certificate, now) {
-                let file = certificate.file.display();
-                tracing::warn!(%error, %file, "renew the client certificate; new connections cannot use an expired one");
-            }
-            let pause_secs = match left_secs(&certificate, now) {
-                left @ 1..HOUR_SECS => left,
-                _ => HOUR_SECS,
-            };
-            sleep(Duration::from_secs(pause_secs.unsigned_abs())).await;
+    pub(super) fn check(&self, certificate: &Validity) {
+        if let Some(error) = self.due(certificate, SystemTime::now()) {
+            let file = certificate.file.display();
+            tracing::warn!(%error, %file, "renew the client certificate; new connections cannot use an expired one");
         }
     }
 
@@ -67,6 +49,8 @@ pub(super) fn left_secs(certificate: &Validity, now: SystemTime) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
@@ -77,7 +61,7 @@ mod tests {
             start_secs: 0,
             end_secs: 365 * DAY_SECS,
         };
-        let warning = ExpiryWarning::new();
+        let warning = ExpiryWarning::default();
         let hours = (0..367 * 24).map(|hour| UNIX_EPOCH + Duration::from_secs(hour * 3600 + 1));
         let warnings = Vec::from_iter(hours.filter_map(|now| warning.due(&certificate, now)));
         assert_eq!(warnings.len(), 32);

@@ -3,30 +3,30 @@
 //! them again after a change. If they cannot be read or do not match, the last valid ones are used.
 
 mod certificate_expiry;
-mod certificate_renewal;
-mod single_writes;
 
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
-use keystead_tls::{
-    Allowed, ClientStream, Connector, ConnectorSettings, KeyPair, Protocols, Trust,
-};
-use tokio::net::TcpStream;
-use tokio::task::{JoinSet, spawn_blocking};
+pub(super) use keystead_tls::Validity;
+use keystead_tls::{Allowed, ClientStream, Connector, ConnectorSettings, KeyPair, Trust};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
-use self::certificate_expiry::ExpiryWarning;
-use self::certificate_renewal::{Handshake, current_certificate};
-use self::single_writes::SingleWrites;
+use self::certificate_expiry::{ExpiryWarning, left_secs};
 use crate::error::{Error, Result};
 use crate::mutex::Mutex;
 use crate::options::{Pem, Tls};
 
+/// Between two looks at the client certificate. It shrinks as that nears its expiry, and otherwise
+/// spreads the handshakes of many clients.
+const CHECK_SECS: RangeInclusive<u64> = 1..=60;
+
 /// Wraps sockets in TLS.
 pub(crate) struct Encryption {
-    options: Tls,
-    /// The protocol to ask for in the handshake.
-    alpn: &'static str,
+    settings: ConnectorSettings,
     /// `None` until the files were read without an error for the first time.
     connector: Mutex<Option<Arc<Connector>>>,
     expiry: ExpiryWarning,
@@ -36,65 +36,58 @@ impl Encryption {
     /// # Errors
     /// `InvalidArgument`: `pem` is not valid. Unlike a file, it cannot be corrected later.
     pub(crate) fn new(options: Tls, pem: &Pem, alpn: &'static str) -> Result<Encryption> {
-        let from_memory = || {
-            Connector::with_pem(
-                connector_settings(&options, alpn),
-                pem.ca.clone(),
-                pem.identity.clone(),
-            )
-        };
+        let settings = connector_settings(options, alpn);
+        let (ca, identity) = (pem.ca.clone(), pem.identity.clone());
+        let from_memory = || Connector::with_pem(settings.clone(), ca, identity);
         let connector = (!pem.is_empty()).then(from_memory).transpose();
         let connector = connector.map_err(|error| Error::invalid(error.to_string()))?;
         Ok(Encryption {
-            options,
-            alpn,
+            settings,
             connector: Mutex::new(connector.map(Arc::new)),
-            expiry: ExpiryWarning::new(),
+            expiry: ExpiryWarning::default(),
         })
     }
 
-    /// Performs the TLS handshake with the server at `host` and verifies its certificate. Calls
-    /// `retire` when the client certificate of an HTTP/2 connection has been replaced.
+    /// Performs the TLS handshake with the server at `host` and verifies its certificate. Also
+    /// returns the client certificate.
     ///
     /// # Errors
     /// The server's certificate is not trusted, the server rejects the client, or no valid TLS
     /// files have been read yet.
-    pub(crate) async fn wrap(
+    pub(crate) async fn wrap<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,
-        socket: TcpStream,
-        retire: impl FnOnce() + Send + 'static,
-    ) -> io::Result<ClientStream<SingleWrites>> {
-        let connector = self.connector().await?;
-        let mut monitors = JoinSet::new();
-        if let Some(certificate) = current_certificate(&connector).await {
-            monitors.spawn(self.expiry.clone().run(connector.clone()));
-            if self.alpn == "h2"
-                && let Ok(server) = socket.peer_addr()
-            {
-                let handshake = Handshake {
-                    connector: connector.clone(),
-                    certificate,
-                    host: host.to_owned(),
-                    server,
-                };
-                monitors.spawn(async move {
-                    handshake.outdated().await;
-                    retire();
-                });
+        socket: S,
+    ) -> io::Result<(ClientStream<S>, Option<Validity>)> {
+        let (connector, certificate) = (self.connector().await?, self.certificate().await);
+        let wrapped = connector.connect(host, socket).await;
+        Ok((wrapped.map_err(not_encrypted)?, certificate))
+    }
+
+    /// Waits until the next handshake would have another client certificate.
+    pub(crate) async fn certificate_changed(&self, used: &Validity) {
+        loop {
+            let secs = left_secs(used, SystemTime::now()).unsigned_abs() / 100;
+            let longest = Duration::from_secs(secs.clamp(*CHECK_SECS.start(), *CHECK_SECS.end()));
+            sleep(longest.mul_f64(1.0 - fastrand::f64() / 2.0)).await;
+            if self.certificate().await.is_some_and(|it| it != *used) {
+                return;
             }
         }
+    }
 
-        let socket = SingleWrites::new(socket, monitors);
-        let wrapped = connector.connect(host, socket).await;
-        wrapped.map_err(not_encrypted)
+    /// Reads the certificate of the next handshake, and warns if it expires soon.
+    async fn certificate(&self) -> Option<Validity> {
+        let connector = self.connector.lock().clone()?;
+        let read = spawn_blocking(move || connector.own_validity());
+        read.await.ok()?.inspect(|it| self.expiry.check(it))
     }
 
     async fn connector(&self) -> io::Result<Arc<Connector>> {
         if let Some(connector) = &*self.connector.lock() {
             return Ok(connector.clone());
         }
-        let settings = connector_settings(&self.options, self.alpn);
+        let settings = self.settings.clone();
         let connector = spawn_blocking(move || Connector::new(settings)).await?;
         let unusable = |error| io::Error::new(io::ErrorKind::PermissionDenied, error);
         let connector = Arc::new(connector.map_err(unusable)?);
@@ -109,14 +102,7 @@ fn not_encrypted(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     if keystead_tls::is_plain_text(&error) {
         io::Error::other("this port speaks plain text; use http://")
-    } else if [
-        BrokenPipe,
-        ConnectionAborted,
-        ConnectionReset,
-        UnexpectedEof,
-    ]
-    .contains(&error.kind())
-    {
+    } else if let BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof = error.kind() {
         io::Error::other(
             "the server ended the TLS handshake: the port may need http://, or be a peer port (clients use another, 2379 by default)",
         )
@@ -134,21 +120,21 @@ pub(super) fn mark_untrusted(error: io::Error) -> io::Error {
     }
 }
 
-fn connector_settings(options: &Tls, alpn: &str) -> ConnectorSettings {
+fn connector_settings(options: Tls, alpn: &str) -> ConnectorSettings {
     ConnectorSettings {
         revocation_list: None,
-        trust: match &options.ca {
+        trust: match options.ca {
             _ if options.dangerously_skip_verify => Trust::AnyServer,
-            Some(path) => Trust::File(path.clone()),
+            Some(path) => Trust::File(path),
             None => Trust::System,
         },
         allowed: Allowed::All,
-        identity: options.identity.as_ref().map(|identity| KeyPair {
-            certificate: identity.certificate.clone(),
-            key: identity.key.clone(),
+        identity: options.identity.map(|identity| KeyPair {
+            certificate: identity.certificate,
+            key: identity.key,
         }),
-        server_name: options.server_name.clone(),
-        protocols: Protocols::default(),
+        server_name: options.server_name,
+        protocols: Default::default(),
         alpn: vec![alpn.to_owned()],
     }
 }
