@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseKeepAliveResponse;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{
+    UnboundedReceiver, UnboundedSender, WeakUnboundedSender, unbounded_channel,
+};
 use tokio::time::sleep;
 
 use super::clock::BootInstant;
@@ -33,13 +35,9 @@ const MIN_SLEEP: Duration = Duration::from_millis(10);
 pub(crate) struct KeepaliveStreams {
     channel: Channel,
     options: CallOptions,
-    streams: Mutex<Vec<Stream>>,
-}
-
-struct Stream {
-    /// Holds at most two orders for each lease, because the task processes them immediately.
-    orders: UnboundedSender<Order>,
-    leases: usize,
+    /// Each lease has one sender. A queue holds at most two orders for each lease, because the task
+    /// processes them immediately.
+    streams: Mutex<Vec<WeakUnboundedSender<Order>>>,
 }
 
 enum Order {
@@ -49,7 +47,6 @@ enum Order {
 
 /// Keeps a lease alive until it is dropped.
 pub(crate) struct KeepaliveGuard {
-    streams: Arc<KeepaliveStreams>,
     orders: UnboundedSender<Order>,
     lease: i64,
     _demand: Demand,
@@ -65,61 +62,42 @@ impl KeepaliveStreams {
     }
 
     /// Keeps a lease alive until the returned guard is dropped.
-    pub(crate) fn keep(self: &Arc<Self>, validity: Arc<LeaseValidity>) -> KeepaliveGuard {
-        let lease = validity.lease();
-        let demand = self.channel.balancer.demand(Need::Session(validity.ttl()));
-        let mut streams = self.streams.lock();
-        let index = streams
-            .iter()
-            .position(|stream| stream.leases < LEASES_PER_STREAM && !stream.orders.is_closed());
-        let index = index.unwrap_or_else(|| {
-            streams.push(self.start());
-            streams.len() - 1
-        });
-
-        let stream = &mut streams[index];
-        stream.leases += 1;
+    pub(crate) fn keep(&self, validity: Arc<LeaseValidity>) -> KeepaliveGuard {
+        let guard = KeepaliveGuard {
+            _demand: self.channel.balancer.demand(Need::Session(validity.ttl())),
+            orders: self.stream_with_room(),
+            lease: validity.lease(),
+        };
         let next = validity.counts_from().after(interval(validity.ttl()));
-        let _ = stream
-            .orders
-            .send(Order::KeepAlive(LeaseEntry { validity, next }));
-
-        KeepaliveGuard {
-            streams: self.clone(),
-            orders: stream.orders.clone(),
-            lease,
-            _demand: demand,
-        }
+        let order = Order::KeepAlive(LeaseEntry { validity, next });
+        let _ = guard.orders.send(order);
+        guard
     }
 
-    /// Starts the task of a stream. It ends when all senders of orders are dropped.
-    fn start(&self) -> Stream {
+    /// Starts the task of a stream if necessary. It ends when all senders of orders are dropped.
+    fn stream_with_room(&self) -> UnboundedSender<Order> {
+        let mut streams = self.streams.lock();
+        streams.retain(|it| it.upgrade().is_some_and(|it| !it.is_closed()));
+        let mut running = streams.iter().filter_map(WeakUnboundedSender::upgrade);
+        if let Some(orders) = running.find(|it| it.strong_count() <= LEASES_PER_STREAM) {
+            return orders;
+        }
+
         let (orders, receiver) = unbounded_channel();
         let task = Task {
             leases: HashMap::new(),
             link: Link::new(self.channel.clone(), self.options),
         };
-        self.channel
-            .balancer
-            .tasks
-            .spawn(task.run(self.channel.clone(), receiver));
-        Stream { orders, leases: 0 }
+        let task = task.run(self.channel.clone(), receiver);
+        self.channel.balancer.tasks.spawn(task);
+        streams.push(orders.downgrade());
+        orders
     }
 }
 
 impl Drop for KeepaliveGuard {
     fn drop(&mut self) {
         let _ = self.orders.send(Order::Stop(self.lease));
-        let mut streams = self.streams.streams.lock();
-        if let Some(index) = streams
-            .iter()
-            .position(|stream| stream.orders.same_channel(&self.orders))
-        {
-            streams[index].leases -= 1;
-            if streams[index].leases == 0 {
-                streams.swap_remove(index);
-            }
-        }
     }
 }
 
@@ -228,6 +206,7 @@ impl Task {
             Event::Opened => now,
             Event::Response(response, renewal) => self.on_response(response, renewal, now),
             Event::Ended(error) => {
+                let is_refused = matches!(&error, Some(it) if is_refusal(it) && !it.retryable);
                 if let Some(error) = &error {
                     tracing::debug!(%error, "a keepalive stream ended");
                 }
@@ -235,10 +214,7 @@ impl Task {
                     // Only a renewal shows whether the next stream works, so send it while most
                     // time is left.
                     entry.next = now;
-                    if error
-                        .as_ref()
-                        .is_some_and(|it| is_refusal(it) && !it.retryable)
-                    {
+                    if is_refused {
                         entry.validity.refused();
                     }
                 }

@@ -11,7 +11,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::endpoints::Endpoint;
-use super::{Action, Closure, Fault, Id, MAX_CONNECTIONS, Need, Open, Policy, State, Unreachable};
+use super::event::{Action, Closure, Fault, Id, Need, Unreachable};
+use super::{MAX_CONNECTIONS, Open, Policy, SILENT, State};
 use crate::backoff::{ATTEMPTS, HANDSHAKES};
 use crate::channel::endpoint::address::Address;
 use crate::deadline::capped;
@@ -60,10 +61,7 @@ pub(super) enum Stage {
 impl Policy {
     /// The address of a running dial.
     pub(crate) fn dialled(&self, id: Id) -> Option<&Address> {
-        self.dials
-            .iter()
-            .find(|it| it.id == id)
-            .map(|it| &it.address)
+        Some(&self.dials.iter().find(|it| it.id == id)?.address)
     }
 
     pub(super) fn search(&mut self) {
@@ -72,12 +70,8 @@ impl Policy {
             return;
         }
         // Time in which nothing has waited does not add to the backoff.
-        if self
-            .episode
-            .searched
-            .replace(self.now)
-            .is_none_or(|it| self.now > it + PATIENCE)
-        {
+        let last_search = self.episode.searched.replace(self.now);
+        if last_search.is_none_or(|it| self.now > it + PATIENCE) {
             self.episode.began = Some(self.now);
         }
 
@@ -87,20 +81,12 @@ impl Policy {
         }
         // If most members cannot serve, no other one can. Only if all of them are silent may the
         // cause lie with the connections.
-        let responds =
-            |it: &Open| matches!(it.state, State::Suspect(Fault::NoLeader | Fault::Failed));
+        let responds = |it: &Open| matches!(it.fault(), Some(Fault::NoLeader | Fault::Failed));
         let lacks_quorum = has_majority && self.open.iter().any(responds);
-        let patience_end = self
-            .episode
-            .began
-            .filter(|_| lacks_quorum)
-            .map(|it| it + PATIENCE / 2);
+        let quorum_lost = self.episode.began.filter(|_| lacks_quorum);
 
-        let trial_end = self
-            .episode
-            .trial_end
-            .filter(|_| !self.open.is_empty())
-            .max(patience_end);
+        let trial_end = self.episode.trial_end.filter(|_| !self.open.is_empty());
+        let trial_end = trial_end.max(quorum_lost.map(|it| it + PATIENCE / 2));
         while self.is_due(self.turn_end())
             && self.is_due(trial_end)
             && self.is_listed()
@@ -113,10 +99,8 @@ impl Policy {
 
     /// Whether a client with sessions has suspect connections to most of the listed members.
     pub(super) fn has_majority(&self) -> bool {
-        let suspects = self
-            .open
-            .iter()
-            .filter(|it| matches!(it.state, State::Suspect(fault) if fault != Fault::WrongCluster));
+        let is_suspect = |it: &&Open| it.fault().is_some_and(|it| it != Fault::WrongCluster);
+        let suspects = self.open.iter().filter(is_suspect);
         let members = HashSet::<_>::from_iter(suspects.filter_map(|it| Some(it.member?.id)));
         self.session_pace().is_some()
             && !self.endpoints.may_be_load_balancers()
@@ -124,12 +108,10 @@ impl Policy {
     }
 
     fn ping(&mut self) {
-        let pong_due = self
-            .session_pace()
-            .filter(|_| self.has_majority())
-            .map(|it| self.now + it);
+        let pace = self.session_pace().filter(|_| self.has_majority());
+        let pong_due = pace.map(|it| self.now + it);
         for open in self.open.iter_mut().filter(|it| !it.is_pinged) {
-            if matches!(open.state, State::Spare | State::Suspect(Fault::Silent)) {
+            if matches!(open.state, State::Spare | SILENT) {
                 open.is_pinged = true;
                 self.actions.push(Action::Ping(open.id));
                 self.episode.trial_end = self.episode.trial_end.max(pong_due);
@@ -182,29 +164,28 @@ impl Policy {
     fn next_address(&self) -> Option<(Instant, Address)> {
         let all = self.endpoints.all.iter();
         let candidates = all.filter_map(|it| Some((self.earliest_dial(it)?, it)));
-        let (earliest, best) =
-            candidates.min_by_key(|(earliest, Endpoint { address, record })| {
-                let is_silent = record
-                    .unanswered
-                    .is_some_and(|it| self.now < it + SILENCE_MEMORY);
-                let was_left = match &self.episode.left {
-                    Some((left, Closure::Idle)) => -likeness(left, address),
-                    Some((left, _)) => likeness(left, address),
-                    None => 0,
-                };
-                (
-                    *earliest,
-                    record.tried,
-                    self.likeness_to_open(address),
-                    is_silent || record.is_wrong_cluster,
-                    self.endpoints.tried_in_family(address),
-                    self.endpoints.is_other_family(address),
-                    was_left,
-                    !record.has_drained,
-                    fastrand::u32(..),
-                )
-            })?;
+        let (earliest, best) = candidates.min_by_key(|(time, it)| (*time, self.preference(it)))?;
         Some((earliest, best.address.clone()))
+    }
+
+    /// The lowest is dialled first.
+    fn preference(&self, Endpoint { address, record }: &Endpoint) -> impl Ord {
+        let is_silent = record.unanswered.map(|it| it + SILENCE_MEMORY) > Some(self.now);
+        let was_left = match &self.episode.left {
+            Some((left, Closure::Idle)) => -likeness(left, address),
+            Some((left, _)) => likeness(left, address),
+            None => 0,
+        };
+        (
+            record.tried,
+            self.likeness_to_open(address),
+            is_silent || record.is_wrong_cluster,
+            self.endpoints.tried_in_family(address),
+            self.endpoints.is_other_family(address),
+            was_left,
+            !record.has_drained,
+            fastrand::u32(..),
+        )
     }
 
     /// `None` while a running dial is in the way.
@@ -220,18 +201,14 @@ impl Policy {
         }
 
         // Another connection to a member that responds helps only if its name has moved.
-        let mut responding = self
-            .open
-            .iter()
-            .filter(|it| it.state != State::Suspect(Fault::Silent));
+        let mut responding = self.open.iter().filter(|it| it.state != SILENT);
         let is_duplicate = is_member && responding.any(|it| it.address.is_same_endpoint(address));
         let is_pointless = is_duplicate && !record.is_wrong_cluster;
+        let (episode, is_redial) = (&self.episode, record.has_accepted || is_duplicate);
         let limits = [
             record.tried.map(|(_, pause_end)| pause_end),
-            self.episode
-                .redial_from
-                .filter(|_| record.has_accepted || is_duplicate),
-            self.episode
+            episode.redial_from.filter(|_| is_redial),
+            episode
                 .began
                 .filter(|_| is_pointless)
                 .map(|it| it + PATIENCE),
@@ -311,7 +288,7 @@ impl Policy {
         // It replaces one that refuses, unless that may be the spare of a session.
         let is_replaced = |it: &Open| {
             it.address == address
-                && matches!(it.state, State::Suspect(fault) if fault != Fault::Silent)
+                && it.fault().is_some_and(|it| it != Fault::Silent)
                 && (it.member.is_none() || self.session_pace().is_none())
         };
         if let Some(index) = self.open.iter().position(is_replaced) {
@@ -337,13 +314,11 @@ impl Policy {
         }
 
         self.activate(self.open.len() - 1, State::Ready);
-        self.episode.trial_end = Some(
-            self.now
-                + match self.session_pace() {
-                    Some(_) if !self.endpoints.may_be_load_balancers() => self.trial(),
-                    _ => ATTEMPTS.after_failing_for(self.episode_age()),
-                },
-        );
+        let trial = match self.session_pace() {
+            Some(_) if !self.endpoints.may_be_load_balancers() => self.trial(),
+            _ => ATTEMPTS.after_failing_for(self.episode_age()),
+        };
+        self.episode.trial_end = Some(self.now + trial);
         // An idle standby connects sooner than a busy primary, whose handshake must not start again.
         self.cancel_dials(|_| !is_standby);
         Some(())
@@ -366,10 +341,8 @@ impl Policy {
     /// Reports the dials that are overdue, and ends them at their limit. Until then they run on
     /// even if nothing waits, because calls with a short deadline would never reach a slow member.
     pub(super) fn time_dials(&mut self) {
-        let (timeout, limit) = (
-            capped(self.dial_timeout.timeout()),
-            capped(self.dial_timeout.limit()),
-        );
+        let timeout = capped(self.dial_timeout.timeout());
+        let limit = capped(self.dial_timeout.limit());
         for (index, dial) in self.dials.clone().into_iter().enumerate().rev() {
             let cause = match dial.stage {
                 Stage::LookingUp => continue,

@@ -81,6 +81,15 @@ pub(super) enum State {
     Suspect(Fault),
 }
 
+impl Open {
+    fn fault(&self) -> Option<Fault> {
+        match self.state {
+            State::Suspect(fault) => Some(fault),
+            _ => None,
+        }
+    }
+}
+
 const SILENT: State = State::Suspect(Fault::Silent);
 
 #[derive(Default)]
@@ -142,7 +151,7 @@ impl Policy {
             State::Ready | State::Serving => true,
             State::Spare => need == Need::Renewal,
             State::Suspect(_) if need == Need::Renewal => has_paused,
-            State::Suspect(Fault::Silent) => false,
+            SILENT => false,
             State::Suspect(_) => has_paused && self.turn_end() <= Some(self.now),
         };
         is_usable.then_some(id)
@@ -150,7 +159,7 @@ impl Policy {
 
     /// How long a caller waits for a better connection than a suspect one.
     pub(super) fn pause(&self, need: Need) -> Duration {
-        let is_silent = matches!(self.active(), Some((_, State::Suspect(Fault::Silent))));
+        let is_silent = matches!(self.active(), Some((_, SILENT)));
         match need {
             // It has a late renewal already. Only a gRPC proxy gives the next one to another member.
             Need::Renewal if is_silent && self.endpoints.may_be_load_balancers() => Duration::ZERO,
@@ -236,7 +245,7 @@ impl Policy {
     fn ponged(&mut self, index: usize) {
         match self.open[index].state {
             State::Spare if index == 0 => self.set_state(index, State::Ready),
-            State::Suspect(Fault::Silent) => self.set_state(index, State::Suspect(Fault::Failed)),
+            SILENT => self.set_state(index, State::Suspect(Fault::Failed)),
             _ => self.open[index].is_pinged = false,
         }
         self.rank();
@@ -245,14 +254,14 @@ impl Policy {
     fn responded(&mut self, index: usize, proof: Proof, member: Option<Member>) {
         let open = &mut self.open[index];
         open.member = open.member.or(member);
-        if matches!(open.state, State::Suspect(fault) if !fault.is_disproved_by(proof)) {
+        if open.fault().is_some_and(|it| !it.is_disproved_by(proof)) {
             return;
         }
         if proof == Proof::IsPrimary {
             self.endpoints
                 .update(&open.address, |it| it.is_wrong_cluster = false);
         }
-        match index == 0 || matches!(self.open[0].state, State::Suspect(_)) {
+        match index == 0 || self.open[0].fault().is_some() {
             true => self.serve_on(index),
             false => self.set_state(index, State::Spare),
         }
@@ -276,13 +285,8 @@ impl Policy {
     }
 
     fn failed(&mut self, index: usize, fault: Fault) {
-        let Open {
-            state,
-            since,
-            member,
-            ..
-        } = self.open[index];
-        if state == State::Serving && self.now >= since + STABLE_AGE {
+        let Open { since, member, .. } = self.open[index];
+        if self.open[index].state == State::Serving && self.now >= since + STABLE_AGE {
             self.begin_episode();
             self.upkeep.postpone(self.now);
         }
@@ -310,7 +314,7 @@ impl Policy {
             self.upkeep.postpone(self.now);
         }
         if index == 0 {
-            if has_worked && !matches!(closed.state, State::Suspect(_)) {
+            if has_worked && closed.fault().is_none() {
                 self.begin_episode();
             }
             self.episode.left = Some((closed.address.clone(), closure));
@@ -342,9 +346,8 @@ impl Policy {
 
     /// A tenth to a fifth of the TTL, which is the time of an election by default.
     fn trial(&self) -> Duration {
-        self.session_pace()
-            .unwrap_or(HEDGE_DELAY)
-            .mul_f64(2.0 + 2.0 * fastrand::f64())
+        let pace = self.session_pace().unwrap_or(HEDGE_DELAY);
+        pace.mul_f64(2.0 + 2.0 * fastrand::f64())
     }
 
     /// Among equals, the connection that has failed longest ago stays first.
@@ -352,7 +355,7 @@ impl Policy {
         self.open.sort_by_key(|it| match it.state {
             State::Ready | State::Serving => 0,
             State::Spare => 1,
-            State::Suspect(Fault::Silent) => 3,
+            SILENT => 3,
             State::Suspect(_) => 2,
         });
     }

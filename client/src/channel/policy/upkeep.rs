@@ -84,10 +84,8 @@ impl Upkeep {
 
     /// Notes the member that serves the client now.
     pub(super) fn arrive(&mut self, active: &Open, now: Instant) {
-        let Some(member) = active
-            .member
-            .filter(|it| self.member.replace(*it) != Some(*it))
-        else {
+        let is_new = |it: &Member| self.member.replace(*it) != Some(*it);
+        let Some(member) = active.member.filter(is_new) else {
             return;
         };
         self.spare.attempts = 0;
@@ -95,9 +93,7 @@ impl Upkeep {
         // A member that the client has left at once, such as a standby after the login, is no home.
         self.home
             .take_if(|it| now < it.reached + STABLE_AGE || it.member.cluster != member.cluster);
-        let home = self
-            .home
-            .get_or_insert_with(|| Home::at(active, member, now));
+        let home = self.home.get_or_insert(Home::at(active, member, now));
         if home.member == member {
             self.homing = Schedule::default();
         } else {
@@ -137,14 +133,9 @@ impl Policy {
             index.map(|it| self.close(it));
         }
 
-        let Upkeep {
-            spare,
-            homing,
-            is_pinned,
-            ..
-        } = &self.upkeep;
+        let Upkeep { spare, homing, .. } = &self.upkeep;
         let wants_spare = self.session_pace().is_some() && spare.attempts < MAX_ATTEMPTS;
-        let wants_home = homing.due.is_some() && !is_pinned;
+        let wants_home = homing.due.is_some() && !self.upkeep.is_pinned;
         let stable = Some(self.open[0].since + STABLE_AGE);
         let (spare_due, home_due) = (spare.due.max(stable), homing.due.max(stable));
         if wants_home && self.is_due(home_due) && self.is_listed() {
@@ -157,10 +148,7 @@ impl Policy {
     }
 
     fn check_spare(&mut self) {
-        let spare = self.open[1..]
-            .iter()
-            .find(|it| it.member != self.active_member());
-        let spare = spare.map(|it| it.id);
+        let spare = self.idle_connection(|member| member != self.active_member());
         self.close_all_but(spare);
         if spare.is_none() && !(self.is_due(self.upkeep.calm_from) && self.is_listed()) {
             return;
@@ -169,6 +157,10 @@ impl Policy {
         schedule.due = Some(self.now + random(FIRST_SPARE_SECS) * (1 << schedule.attempts) / 2);
         schedule.attempts += 1;
         self.send_errand(Goal::Spare, spare, self.other_address());
+    }
+
+    fn idle_connection(&self, is_wanted: impl Fn(Option<Member>) -> bool) -> Option<Id> {
+        Some(self.open[1..].iter().find(|it| is_wanted(it.member))?.id)
     }
 
     fn close_all_but(&mut self, spare: Option<Id>) {
@@ -184,15 +176,10 @@ impl Policy {
         };
         homing.due = Some(self.now + random(CALM_SECS));
         homing.attempts += 1;
-        let open = self.open[1..]
-            .iter()
-            .find(|it| it.member == Some(home.member));
         let address = Some(home.address.clone()).filter(|it| self.endpoints.contains(it));
-        self.send_errand(
-            Goal::Home,
-            open.map(|it| it.id),
-            address.or(self.other_address()),
-        );
+        let home = Some(home.member);
+        let open = self.idle_connection(|member| member == home);
+        self.send_errand(Goal::Home, open, address.or(self.other_address()));
     }
 
     /// Makes the current member the home.
@@ -206,28 +193,22 @@ impl Policy {
     /// The address that most likely leads to another member of the cluster.
     fn other_address(&self) -> Option<Address> {
         let is_member = !self.endpoints.may_be_load_balancers();
-        let home = self
-            .upkeep
-            .home
-            .as_ref()
-            .filter(|_| self.upkeep.spare.attempts <= 1);
-        let best = self
-            .endpoints
-            .all
-            .iter()
-            .min_by_key(|Endpoint { address, record }| {
-                let likeness = self.likeness_to_open(address);
-                (
-                    is_member && likeness > 0,
-                    // A spare at home saves the handshake of the return.
-                    likeness > 1 || home.is_none_or(|it| it.address != *address),
-                    self.endpoints.is_other_family(address),
-                    record.tried,
-                    record.is_wrong_cluster,
-                    likeness,
-                    fastrand::u32(..),
-                )
-            });
+        let Upkeep { home, spare, .. } = &self.upkeep;
+        let home = home.as_ref().filter(|_| spare.attempts <= 1);
+        let all = self.endpoints.all.iter();
+        let best = all.min_by_key(|Endpoint { address, record }| {
+            let likeness = self.likeness_to_open(address);
+            (
+                is_member && likeness > 0,
+                // A spare at home saves the handshake of the return.
+                likeness > 1 || home.is_none_or(|it| it.address != *address),
+                self.endpoints.is_other_family(address),
+                record.tried,
+                record.is_wrong_cluster,
+                likeness,
+                fastrand::u32(..),
+            )
+        });
         best.map(|it| it.address.clone())
     }
 
@@ -241,24 +222,12 @@ impl Policy {
 
     pub(super) fn probed(&mut self, index: usize, probe: Probe) -> Option<()> {
         let (active, open) = (&self.open[0], &self.open[index]);
-        let errand = self
-            .upkeep
-            .errand
-            .take_if(|it| it.id == open.id && index > 0)?;
-        let is_peer = |it: Member| {
-            active
-                .member
-                .is_none_or(|own| own != it && own.cluster == it.cluster)
-        };
+        let Upkeep { errand, home, .. } = &mut self.upkeep;
+        let errand = errand.take_if(|it| it.id == open.id && index > 0)?;
+        let (own, home) = (active.member, home.as_ref().map(|it| it.member));
+        let is_peer = |it: Member| own.is_none_or(|own| own != it && own.cluster == it.cluster);
         // A member that has replaced the first one has a new id.
-        let is_home = |it: Member| {
-            !open.address.is_same_endpoint(&active.address)
-                || self
-                    .upkeep
-                    .home
-                    .as_ref()
-                    .is_some_and(|home| home.member == it)
-        };
+        let is_home = |it| home == Some(it) || !open.address.is_same_endpoint(&active.address);
 
         match (probe, errand.goal) {
             (Probe::Serves(member), Goal::Spare) if is_peer(member) => {
