@@ -125,8 +125,7 @@ impl Link {
         let renewal = PendingRenewal {
             sent: now,
             revision: lease.revision(),
-            // An earlier hedge keeps a busy cluster overloaded; a later one leaves no time to dial.
-            late_from: now.after((remaining / 3).max(HEDGE_DELAY)),
+            late_from: now.after(self.channel.balancer.plan_hedge(remaining)),
         };
         stream.pending.insert(id, renewal);
         stream.sender.send(&LeaseKeepAliveRequest { id });
@@ -154,6 +153,12 @@ impl Link {
 
     /// Waits for the next event. No event is lost when the future is dropped.
     pub(super) async fn event(&mut self) -> Event {
+        // This comes first, so that no further stream is opened on the connection that has recovered.
+        if let Some(index) = self.late.iter().position(|it| it.pending.is_empty()) {
+            let stream = std::mem::take(&mut self.late).swap_remove(index);
+            stream.receiver.reinstate_endpoint();
+            return self.adopt(stream);
+        }
         poll_fn(|context| match self.poll_current(context) {
             Poll::Pending => self.poll_late(context),
             event => event,
@@ -187,12 +192,6 @@ impl Link {
 
     fn poll_late(&mut self, context: &mut Context<'_>) -> Poll<Event> {
         for index in (0..self.late.len()).rev() {
-            if self.late[index].pending.is_empty() {
-                self.late[index].receiver.reinstate_endpoint();
-                let stream = self.late.swap_remove(index);
-                self.late.clear();
-                return Poll::Ready(self.adopt(stream));
-            }
             match self.late[index].poll(context) {
                 Poll::Pending => {}
                 Poll::Ready(Event::Ended(_)) => drop(self.late.remove(index)),
@@ -247,6 +246,10 @@ impl Stream {
                 end => return Poll::Ready(Event::Ended(end.err())),
             };
             if let Some(renewal) = self.pending.remove(&response.id) {
+                if self.pending.is_empty() {
+                    let round_trip = renewal.sent.until(BootInstant::now());
+                    self.receiver.record_round_trip(round_trip);
+                }
                 return Poll::Ready(Event::Response(response, renewal));
             }
         }

@@ -15,7 +15,7 @@ mod status;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -288,6 +288,12 @@ impl Balancer {
     pub(super) fn tenure(&self, connection: &Arc<Connection>) -> Option<u64> {
         let state = self.state.lock();
         Arc::ptr_eq(state.active()?, connection).then_some(state.moves)
+    }
+
+    /// See [`Policy::plan_hedge`].
+    pub(crate) fn plan_hedge(&self, remaining: Duration) -> Duration {
+        let policy = &mut self.state.lock().policy;
+        policy.plan_hedge(remaining, Instant::now())
     }
 
     /// Refuses all later calls. Open streams continue.

@@ -23,7 +23,7 @@ impl Balancer {
     ) {
         let has_leader = head.requires_leader || head.path == rpc::LEASE_KEEP_ALIVE.path;
         let is_first = !std::mem::replace(&mut connection.state().has_responded, true);
-        if !self.read(|it| it.is_settled(connection.id)) {
+        if is_first || !self.read(|it| it.is_settled(connection.id)) {
             let proof = match PRIMARY_SERVICES.iter().any(|it| head.path.starts_with(it)) {
                 _ if !has_leader => Proof::Responds,
                 false => Proof::HasLeader,

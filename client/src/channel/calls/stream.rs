@@ -213,6 +213,11 @@ impl<A> Receiver<A> {
         }
     }
 
+    /// Reports how long the stream's renewals have taken.
+    pub(crate) fn record_round_trip(&self, time: Duration) {
+        self.0.balancer.handle(Event::Renewed(time));
+    }
+
     /// Undoes [`Receiver::eject_endpoint`].
     pub(crate) fn reinstate_endpoint(&self) {
         self.0

@@ -113,6 +113,8 @@ pub(crate) enum Event {
     Probed(Id, Probe),
     Responded(Id, Proof, Option<Member>),
     Failed(Id, Fault),
+    /// The renewals on a stream were confirmed after this time.
+    Renewed(Duration),
     /// A late renewal was confirmed here before its repetition was confirmed elsewhere.
     Recovered(Id),
     Closed(Id, Closure),

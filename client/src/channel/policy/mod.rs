@@ -20,6 +20,7 @@
 mod dialling;
 mod endpoints;
 mod event;
+mod hedging;
 #[cfg(test)]
 mod tests;
 mod upkeep;
@@ -33,6 +34,7 @@ use self::dialling::{Dial, Listing};
 pub(crate) use self::dialling::{HEDGE_DELAY, PATIENCE};
 pub(super) use self::endpoints::Endpoints;
 pub(crate) use self::event::*;
+use self::hedging::Hedging;
 use self::upkeep::Upkeep;
 use super::endpoint::address::Address;
 use crate::backoff::{ATTEMPTS, Backoff};
@@ -55,6 +57,7 @@ pub(super) struct Policy {
     open: Vec<Open>,
     episode: Episode,
     upkeep: Upkeep,
+    hedging: Hedging,
     last_id: Id,
     actions: Vec<Action>,
     /// When [`Event::Tick`] is due.
@@ -120,6 +123,7 @@ impl Policy {
             open: Vec::new(),
             episode: Episode::default(),
             upkeep: Upkeep::default(),
+            hedging: Hedging::default(),
             last_id: Id::default(),
             actions: Vec::new(),
             next_tick: None,
@@ -183,11 +187,15 @@ impl Policy {
             })
     }
 
+    fn has_silent_connection(&self) -> bool {
+        self.open.iter().any(|it| it.state == SILENT)
+    }
+
     /// How long a login may take before it is sent again. `None` unless sessions depend on it and
     /// a response is overdue.
     pub(super) fn login_budget(&self) -> Option<Duration> {
-        let is_overdue = self.open.iter().any(|it| it.state == SILENT);
-        is_overdue.then_some(self.session_pace()?.max(HEDGE_DELAY))
+        let pace = self.session_pace().filter(|_| self.has_silent_connection());
+        pace.map(|it| it.max(HEDGE_DELAY))
     }
 
     pub(super) fn needs(&self, need: Need) -> bool {
@@ -234,6 +242,7 @@ impl Policy {
                 self.responded(self.position(id)?, proof, member)
             }
             Event::Failed(id, fault) => self.failed(self.position(id)?, fault),
+            Event::Renewed(round_trip) => self.hedging.renewed(round_trip),
             Event::Recovered(id) => self.serve_on(self.position(id)?),
             Event::Closed(id, closure) => self.closed(self.position(id)?, closure),
             Event::Stopped if self.open.is_empty() => self.begin_episode(),
@@ -303,7 +312,10 @@ impl Policy {
             self.met_wrong_cluster(index);
         }
         self.open[index..].rotate_left(1);
-        self.fail_over();
+        self.fail_over(match fault {
+            Fault::Silent => self.hedging.postponement,
+            _ => Duration::ZERO,
+        });
     }
 
     fn closed(&mut self, index: usize, closure: Closure) {
@@ -318,10 +330,12 @@ impl Policy {
                 self.begin_episode();
             }
             self.episode.left = Some((closed.address.clone(), closure));
-            self.fail_over();
+            self.fail_over(Duration::ZERO);
         }
         if self.open.is_empty() {
             self.shorten_redial_pause();
+        } else if has_worked && closure != Closure::Retired {
+            self.hedging.takeover_end = Some(self.now + PATIENCE);
         }
         self.endpoints.update(&closed.address, |it| {
             it.has_accepted &= closure != Closure::Broken;
@@ -334,13 +348,20 @@ impl Policy {
         self.open.remove(index)
     }
 
-    /// If a spare fails as well, the cause is probably an election, which no dial shortens.
-    fn fail_over(&mut self) {
+    /// If a spare fails as well, the cause is probably an election, which no dial shortens. Its
+    /// trial is shorter by the time that a renewal has already `waited` beyond the usual.
+    fn fail_over(&mut self, waited: Duration) {
         self.rank();
         if matches!(self.active(), Some((_, State::Spare)))
             && self.episode.trial_end <= Some(self.now)
         {
-            self.episode.trial_end = Some(self.now + self.trial());
+            // All holders of the failed member arrive at once, so their trial is a long one.
+            let trial = match self.session_pace() {
+                Some(pace) => 3 * pace + self.trial() / 2,
+                None => self.trial(),
+            };
+            self.episode.trial_end = Some(self.now + trial.saturating_sub(waited));
+            self.hedging.takeover_end = Some(self.now + PATIENCE);
         }
     }
 

@@ -24,7 +24,7 @@ use self::events::Event;
 use super::{SETTLE, in_virtual_time, millis, secs, with_seed};
 use crate::{
     Cache, Client, Endpoint, KeyRange, Leadership, LockGuard, Notice, Range, Registration,
-    Resolver, Result, Watch, Watcher,
+    Resolver, Result, SessionState, Watch, Watcher,
 };
 
 /// The members of one site. The first site has the lowest numbers.
@@ -239,9 +239,56 @@ fn a_holder_with_a_spare_outlasts_a_load_balancer_that_always_picks_a_silent_mem
             sleep(secs(5) + millis(7000)).await;
 
             deployment.change(|state| (state.listed, state.health[0]) = (vec![0], Health::Silent));
+            for _ in 0..300 {
+                sleep(Duration::from_millis(50)).await;
+                assert_eq!(guard.state(), SessionState::Active, "seed {seed}");
+            }
+            assert_eq!(deployment.state.borrow().dials, 2);
+        });
+    }
+}
+
+#[test]
+fn a_holder_outlasts_a_freeze_at_any_time_after_its_spare_was_used() {
+    for (number, seed) in (seed()..).take(40).enumerate() {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+            deployment.change(|state| state.listed = vec![0]);
+            let lock = deployment.client().lock("x");
+            let guard = lock.lock().await.expect("it is free");
+            deployment.change(|state| state.listed = vec![1]);
+            sleep(secs(5) + millis(7000)).await;
+
+            let first = [Health::Down, Health::Silent][number % 2];
+            deployment.change(|state| (state.listed, state.health[0]) = (vec![2], first));
+            sleep(millis(20_000)).await;
+            deployment.set_health(1, Health::Silent);
             sleep(secs(15)).await;
             assert!(guard.held(), "seed {seed}");
-            assert_eq!(deployment.state.borrow().dials, 2);
+        });
+    }
+}
+
+#[test]
+fn a_holder_outlasts_the_silence_of_both_connections_after_slow_responses() {
+    for seed in (seed()..).take(20) {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+            deployment.change(|state| state.listed = vec![0]);
+            let session = deployment.client().session(secs(10)).await;
+            let session = session.expect("it is healthy");
+            deployment.change(|state| state.listed = vec![1]);
+            sleep(secs(5)).await;
+
+            deployment.costs.cpus[0].set_time_per_unit(millis(1200));
+            sleep(secs(5) + millis(4000)).await;
+            deployment.costs.cpus[0].set_time_per_unit(Duration::ZERO);
+            deployment.change(|state| {
+                state.listed = vec![2];
+                state.health[..2].fill(Health::Silent);
+            });
+            sleep(secs(15)).await;
+            assert_eq!(session.state(), SessionState::Active, "seed {seed}");
         });
     }
 }
