@@ -77,6 +77,7 @@ class Workload:
     arguments: list[str]
     requests_flag: str = "--total"
     results_per_request: int = 1
+    clients: int = 100
 
 
 TRANSACTIONS = ["txn-put", "--key-space-size=10000", f"--val-size={VALUE_BYTES}", "--txn-ops=10"]
@@ -89,6 +90,7 @@ WORKLOADS = [
     Workload(f"event for one of {WATCHERS:,} watchers", 1, 500, WATCHES, "--put-total", WATCHERS),
     Workload("put of 16 KB", 1, 15_000, puts(10_000, LARGE_BYTES)),
     Workload("put, sum of three members", 3, 30_000, puts(10_000)),
+    Workload("lone put, sum of three members", 3, 5_000, puts(10_000), clients=1),
     Workload("linearizable read, sum of three members", 3, 60_000, ["range", KEY]),
 ]
 
@@ -110,8 +112,11 @@ class Measurement:
         """The CPU time of all members for one result. The cluster is new, so that no row depends on another."""
         requests = self.scaled(workload.requests)
         with self.cluster(workload.members) as members:
+            # A lone client would otherwise reach the leader only in some rounds.
+            targets = members if workload.clients > 1 else [self.leader(members)]
+            arguments = [*workload.arguments, f"{workload.requests_flag}={requests}"]
             before = sum(member.cpu_secs() for member in members)
-            self.benchmark(members, *workload.arguments, f"{workload.requests_flag}={requests}")
+            self.benchmark(targets, *arguments, clients=workload.clients)
             time.sleep(SETTLE_SECS)
             used = sum(member.cpu_secs() for member in members) - before
         return Figure(workload.title, used * 1e6 / (requests * workload.results_per_request), "µs")
