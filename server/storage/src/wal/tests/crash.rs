@@ -236,7 +236,12 @@ fn check_all(
 fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_changed() {
     let mut total = 0;
     let seeds = keystead_harness::times("KEYSTEAD_WAL_SEEDS", 2, 6);
-    for seed in (keystead_harness::seed()..).take(seeds as usize) {
+    let required = 1_700 * seeds as usize;
+    // Some seeds write little, so further ones make up for them.
+    for (done, seed) in (0..2 * seeds).zip(keystead_harness::seed()..) {
+        if done >= seeds && total > required {
+            break;
+        }
         println!("seed {seed}");
         let mut random = Rng::with_seed(seed);
         let (steps, models) = adapt(&random_steps(&mut random, 40), &Model::default());
@@ -253,10 +258,7 @@ fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_cha
         }
     }
     println!("{total} states");
-    assert!(
-        total as u64 > 1_700 * seeds,
-        "only {total} states were checked"
-    );
+    assert!(total > required, "only {total} states were checked");
 }
 
 #[test]
