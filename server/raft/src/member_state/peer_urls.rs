@@ -18,7 +18,7 @@ impl PeerUrls {
         let nodes = membership.nodes();
         self.0
             .lock()
-            .extend(nodes.map(|(id, node)| (*id, node.peer_urls.clone())));
+            .extend(nodes.map(|(id, node)| (*id, node.peer_urls.to_vec())));
     }
 
     /// The peer URLs of a member; empty if the member is unknown.

@@ -239,7 +239,7 @@ fn after(change: &MemberChange, before: &Membership) -> Result<After, Refusal> {
         }
         MemberChange::Update { id, peer_urls } => {
             let mut node = nodes.remove(id).unwrap_or_default();
-            node.peer_urls.clone_from(peer_urls);
+            node.peer_urls = peer_urls.as_slice().into();
             return Ok(After::Updated(*id, node));
         }
     }

@@ -298,21 +298,16 @@ struct NodeRecord {
 
 impl NodeRecord {
     fn of(id: u64, node: &MemberInfo) -> Self {
-        let MemberInfo { name, peer_urls } = node.clone();
         Self {
             id,
-            name,
-            peer_urls,
+            name: node.name.to_string(),
+            peer_urls: node.peer_urls.to_vec(),
         }
     }
 
     fn node(self) -> (u64, MemberInfo) {
-        let Self {
-            id,
-            name,
-            peer_urls,
-        } = self;
-        (id, MemberInfo { name, peer_urls })
+        let (name, peer_urls) = (self.name.into(), self.peer_urls.into());
+        (self.id, MemberInfo { name, peer_urls })
     }
 }
 
@@ -367,8 +362,8 @@ mod tests {
 
     fn node(name: &str, peer_url: &str) -> MemberInfo {
         MemberInfo {
-            name: name.to_owned(),
-            peer_urls: vec![peer_url.to_owned()],
+            name: name.into(),
+            peer_urls: [peer_url.to_owned()].into(),
         }
     }
 

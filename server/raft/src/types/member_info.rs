@@ -2,6 +2,7 @@
 //! log entry can reach all others before it applies anything.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_state::Reader;
@@ -9,22 +10,23 @@ use keystead_state::Reader;
 /// The voters and learners of a cluster.
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
 
-/// The facts about a member that its membership entry stores.
+/// The facts about a member that its membership entry stores. They are shared, because a follower's
+/// openraft clones those of the leader several times for each message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MemberInfo {
     /// The name that was given when the member was added, or empty. The member publishes its own
     /// name later.
-    pub(crate) name: String,
+    pub(crate) name: Arc<str>,
     /// The URLs at which other members reach it.
-    pub(crate) peer_urls: Vec<String>,
+    pub(crate) peer_urls: Arc<[String]>,
 }
 
 impl MemberInfo {
     /// Takes the facts from etcd's member record.
     pub(crate) fn of(member: &Member) -> Self {
         Self {
-            name: member.name.clone(),
-            peer_urls: member.peer_urls.clone(),
+            name: member.name.as_str().into(),
+            peer_urls: member.peer_urls.as_slice().into(),
         }
     }
 
@@ -32,8 +34,8 @@ impl MemberInfo {
     pub(crate) fn record(&self, id: u64, is_learner: bool) -> Member {
         Member {
             id,
-            name: self.name.clone(),
-            peer_urls: self.peer_urls.clone(),
+            name: self.name.to_string(),
+            peer_urls: self.peer_urls.to_vec(),
             client_urls: Vec::new(),
             is_learner,
         }
