@@ -1,11 +1,8 @@
 //! CRC-32C, the checksum of the log, the store and the messages between members, and the hash of
 //! HashKV.
 //!
-//! A large value is summed several times on its way, so this uses `crc-fast`, which folds long
-//! inputs with carry-less multiplication.
-
-use crc_fast::CrcAlgorithm::Crc32Iscsi;
-use crc_fast::Digest;
+//! `crc-fast` would be faster for long inputs, but it has an AVX-512 routine. Older Xeons never call
+//! that routine, yet enter it speculatively, and then lower the clock of the whole core by a quarter.
 
 /// The polynomial of CRC-32C without its x^32. As in a checksum, the highest bit stands for x^0.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
@@ -24,21 +21,19 @@ static SHIFTS: [u32; usize::BITS as usize] = {
 
 /// The checksum of `bytes`.
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    crc_fast::crc32_iscsi(bytes)
+    crc32c::crc32c(bytes)
 }
 
 /// The checksum of the bytes whose checksum is `crc`, followed by `bytes`. The checksum of no bytes
 /// is 0.
 pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
-    let mut digest = Digest::new_with_init_state(Crc32Iscsi, (!crc).into());
-    digest.update(bytes);
-    digest.finalize() as u32
+    crc32c::crc32c_append(crc, bytes)
 }
 
 /// The checksum of two inputs in a row, from their own checksums and the length of the second.
 ///
-/// A compaction calls this for every few rows. The function of `crc-fast` builds its matrices anew
-/// in each call, which takes longer than reading these rows.
+/// A compaction calls this for every few rows. The library's function builds its matrices anew in
+/// each call, which takes longer than reading these rows.
 pub fn crc32c_combine(mut first: u32, second: u32, mut second_bytes: usize) -> u32 {
     while first != 0 && second_bytes != 0 {
         first = multiply(first, SHIFTS[second_bytes.trailing_zeros() as usize]);
@@ -67,13 +62,13 @@ mod tests {
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
     }
 
-    /// Existing files were written with the crate `crc32c`.
+    /// Earlier releases wrote their files with the crate `crc-fast`.
     #[test]
     fn checksums_equal_those_of_another_library_at_any_length_and_alignment() {
         let bytes: Vec<_> = (0..70_000u32).map(|n| (n * 31 + n / 253) as u8).collect();
         for length in (0..1200).chain([4095, 4096, 16_384, 16_385, 65_537]) {
             let input = &bytes[length % 67..][..length];
-            let expected = ::crc32c::crc32c(input);
+            let expected = crc_fast::crc32_iscsi(input);
             assert_eq!(crc32c(input), expected, "{length} bytes");
             for cut in [0, length / 3, length] {
                 let (first, second) = input.split_at(cut);
