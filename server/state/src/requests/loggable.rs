@@ -11,6 +11,7 @@ use keystead_proto::etcdserverpb::{
 use keystead_proto::internal::{Record, RecordKind};
 use prost::Message as _;
 
+use super::request::kind_name;
 use crate::nesting;
 
 /// Bytes from which on nothing more is added: a key alone may have a megabyte.
@@ -33,11 +34,7 @@ pub fn record(record: &Record) -> String {
     };
     match text {
         Some((name, fields)) => format!("{name}:<{fields}>"),
-        None => format!(
-            "{}:<size:{} >",
-            record.kind().as_str_name(),
-            record.payload.len()
-        ),
+        None => format!("{}:<size:{} >", kind_name(record), record.payload.len()),
     }
 }
 
@@ -286,6 +283,15 @@ mod tests {
             text.len() < 2 * MAX_BYTES && text.ends_with("... "),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_record_of_a_later_kind_has_its_name() {
+        let recovery = Record {
+            kind: keystead_proto::internal::LaterRecordKind::Recovery.into(),
+            ..Record::default()
+        };
+        assert_eq!(record(&recovery), "RECOVERY:<size:0 >");
     }
 
     #[test]

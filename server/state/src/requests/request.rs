@@ -308,8 +308,15 @@ fn follow(message: internal::Follow) -> Result<Follow, Fatal> {
     })
 }
 
+pub(super) fn kind_name(record: &Record) -> &'static str {
+    match LaterRecordKind::try_from(record.kind) {
+        Ok(LaterRecordKind::Unspecified) | Err(_) => record.kind().as_str_name(),
+        Ok(later) => later.as_str_name(),
+    }
+}
+
 fn invalid(record: &Record, problem: &'static str) -> Fatal {
-    let kind = record.kind().as_str_name();
+    let kind = kind_name(record);
     Fatal::Invalid { kind, problem }
 }
 
@@ -322,7 +329,7 @@ fn decode<M: Message + Default>(record: &Record, inspect: &mut impl Inspect) -> 
 
 fn undecodable(record: &Record, error: Undecodable) -> Fatal {
     Fatal::Undecodable {
-        kind: record.kind().as_str_name(),
+        kind: kind_name(record),
         error,
     }
 }
