@@ -32,7 +32,8 @@ impl Claim {
             notice = self.marks.host_notice(&self.client, self.revision) => {
                 match notice? {
                     Some(Notice::Events { events, .. }) if self.marks.is_changed_by(&events) => self.expect_maintenance(),
-                    Some(Notice::Reset { .. } | Notice::Resumed { .. }) => self.stale = true,
+                    Some(Notice::Reset { .. }) => self.stale = true,
+                    // Both watches share a stream, so the other one reports an interruption too.
                     _ => {}
                 }
                 return Ok(());
