@@ -210,6 +210,29 @@ fn slow_responses_do_not_separate_the_probes_of_a_watch_from_renewals() {
 }
 
 #[test]
+fn a_move_does_not_separate_the_probes_of_a_watch_from_renewals() {
+    for delay in (0..6).map(secs) {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::OneAddress, Login::None, WAN);
+            deployment.change(|state| (state.listed, state.is_single_member) = (vec![0], true));
+            let lock = deployment.client().lock("own");
+            let _guard = lock.lock().await.expect("it is healthy");
+            sleep(SETTLE + delay).await;
+            for connection in deployment.connections(Some(0)) {
+                connection.upgrade().inspect(|it| it.notify_one());
+            }
+            sleep(secs(2)).await;
+            deployment.costs.cpus[0].take_count();
+
+            // That is the time of ten or eleven renewals. Of the five probes, one may go alone.
+            sleep(secs(32)).await;
+            let packets = deployment.costs.cpus[0].take_count();
+            assert!((9..=12).contains(&packets), "{packets}");
+        });
+    }
+}
+
+#[test]
 fn a_large_value_reaches_watches_caches_and_scans_once_over_any_link() {
     const BYTES: usize = 1_000_000;
     for micros_per_byte in [1, 10, 100] {

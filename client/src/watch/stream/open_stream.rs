@@ -34,7 +34,8 @@ pub(super) struct OpenStream {
     pub(super) awaiting_since: Instant,
     /// When the client asked for progress, if no message has arrived since.
     pub(super) progress_asked: Option<Instant>,
-    /// When the client last asked for progress, if exactly one message has arrived since.
+    /// When the client last asked for progress, if exactly one message has arrived since, apart
+    /// from responses to creations.
     pub(super) last_probe: Option<Instant>,
     /// The newest watch id when the unanswered progress request was sent. The response does not
     /// cover later watches, which may still have to receive their history.

@@ -125,11 +125,15 @@ impl WatchStream {
     }
 
     pub(super) async fn run(mut self) {
+        // It outlasts a stream, so that the probes stay in step with the renewals.
+        let mut last_probe = None;
         while self.has_watches() {
             let Some(mut stream) = self.open().await else {
                 continue;
             };
+            stream.last_probe = last_probe;
             let end = self.serve(&mut stream).await;
+            last_probe = stream.last_probe.or(stream.progress_asked);
             self.leave(stream, end).await;
         }
     }
@@ -403,7 +407,6 @@ impl WatchStream {
     fn on_response(&mut self, stream: &mut OpenStream, response: WatchResponse) -> Option<End> {
         stream.last_received = Instant::now();
         let asked = stream.progress_asked.take();
-        stream.last_probe = asked;
         let header = Header::from(response.header);
 
         // Checked first, so that a response from another cluster or an older term moves no cursor.
@@ -425,6 +428,7 @@ impl WatchStream {
         if response.created {
             return self.created(stream, response, header);
         }
+        stream.last_probe = asked;
         self.delay = Delay::None;
         if response.watch_id == NO_WATCH {
             let when = asked.unwrap_or(stream.last_received);
