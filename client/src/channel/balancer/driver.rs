@@ -67,8 +67,10 @@ impl Balancer {
         }
 
         self.set_timer(&mut state);
-        for connection in state.connections.values() {
-            connection.state().is_last_resort = !state.policy.is_connected();
+        for (id, connection) in &state.connections {
+            let mut connection = connection.state();
+            connection.is_last_resort = !state.policy.is_connected();
+            connection.grace = state.policy.grace(*id);
         }
         let has_changed = state.policy.active() != before;
         if has_changed {

@@ -150,6 +150,11 @@ impl<A> Receiver<A> {
         self.0.progress.silent_since(start)
     }
 
+    /// How much longer than usual a response may take, because the member may be busy.
+    pub(crate) fn grace(&self) -> Duration {
+        self.0.connection.state().grace
+    }
+
     /// Converts an error that the server reported inside a stream message. It does not eject the
     /// endpoint.
     pub(crate) fn refusal(&self, failure: Failure) -> Error {

@@ -136,6 +136,8 @@ impl Policy {
         self.time_dials();
         self.search();
         self.keep_up();
+        // The grace of the connections changes then.
+        self.is_due(self.session_pace().and(self.hedging.takeover_end));
         std::mem::take(&mut self.actions)
     }
 
@@ -187,14 +189,11 @@ impl Policy {
             })
     }
 
-    fn has_silent_connection(&self) -> bool {
-        self.open.iter().any(|it| it.state == SILENT)
-    }
-
     /// How long a login may take before it is sent again. `None` unless sessions depend on it and
     /// a response is overdue.
     pub(super) fn login_budget(&self) -> Option<Duration> {
-        let pace = self.session_pace().filter(|_| self.has_silent_connection());
+        let is_overdue = self.open.iter().any(|it| it.state == SILENT);
+        let pace = self.session_pace().filter(|_| is_overdue);
         pace.map(|it| it.max(HEDGE_DELAY))
     }
 
@@ -312,6 +311,7 @@ impl Policy {
             self.met_wrong_cluster(index);
         }
         self.open[index..].rotate_left(1);
+        self.hedging.is_repeating |= fault == Fault::Silent;
         self.fail_over(match fault {
             Fault::Silent => self.hedging.postponement,
             _ => Duration::ZERO,

@@ -429,3 +429,26 @@ fn no_order_of_events_exceeds_a_limit_leaks_a_connection_or_strands_a_call() {
         }
     }
 }
+
+#[test]
+fn liveness_checks_wait_longer_only_while_a_holders_member_may_be_busy() {
+    let mut script = Script::holder(3, own_member);
+    let first = script.active();
+    for (round_trip, grace) in [(5000, 2000), (400, 800), (200, 0)] {
+        script.tell(Event::Renewed(Duration::from_millis(round_trip)));
+        assert_eq!(script.policy.grace(first).as_millis(), grace);
+    }
+
+    script.tell(Event::Failed(first, Fault::Silent));
+    script.call();
+    let second = script.active();
+    assert_eq!(script.policy.grace(first), Duration::ZERO);
+    assert_eq!(script.policy.grace(second), secs(2));
+    assert_eq!(script.policy.next_tick, Some(script.policy.now + PATIENCE));
+    script.pass(PATIENCE);
+    assert_eq!(script.policy.grace(second), Duration::ZERO);
+
+    script.tell(Event::Renewed(secs(5)));
+    script.tell(Event::Ended(Need::Session(TTL)));
+    assert_eq!(script.policy.grace(second), Duration::ZERO);
+}

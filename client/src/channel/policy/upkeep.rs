@@ -136,7 +136,9 @@ impl Policy {
         let Upkeep { spare, homing, .. } = &self.upkeep;
         let wants_spare = self.session_pace().is_some() && spare.attempts < MAX_ATTEMPTS;
         let wants_home = homing.due.is_some() && !self.upkeep.is_pinned;
-        let stable = Some(self.open[0].since + STABLE_AGE);
+        let has_suspect = self.open.iter().any(|it| it.fault().is_some());
+        let takeover_end = self.hedging.takeover_end.filter(|_| has_suspect);
+        let stable = Some(self.open[0].since + STABLE_AGE).max(takeover_end);
         let (spare_due, home_due) = (spare.due.max(stable), homing.due.max(stable));
         if wants_home && self.is_due(home_due) && self.is_listed() {
             self.try_home();

@@ -1,6 +1,7 @@
 //! The state of a connection, which its socket, its calls, its pings and the balancer share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -51,6 +52,8 @@ pub(crate) struct ConnectionState {
     pub is_spare: bool,
     /// No other connection works, so closing this one early would only cost a handshake.
     pub is_last_resort: bool,
+    /// Its member may be busy, so checks of its liveness begin this much later.
+    pub grace: Duration,
 }
 
 impl ConnectionState {

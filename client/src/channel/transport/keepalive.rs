@@ -20,8 +20,8 @@ use crate::platform::{Descriptor, unacknowledged_bytes};
 
 /// How often a connection in use is checked.
 const TICK: Duration = Duration::from_millis(250);
-/// A connection is pinged only after this much silence, so calls with quick responses cause no
-/// pings.
+/// A connection is pinged only after this much silence plus its grace, so calls with quick
+/// responses cause no pings.
 const SILENCE: Duration = Duration::from_secs(1);
 /// A check that is this late means that the process itself was paused, so the silence does not
 /// count.
@@ -142,17 +142,18 @@ impl Liveness {
             return Next::Rest;
         }
 
+        let tolerated = SILENCE + state.grace.min(timeout);
         if self.follows_response && silence < interval {
             if !state.awaits_response() {
                 return Next::Quiet(interval - silence);
             }
             // Pings must not add to the load of a server that is merely slow.
-            if now - *self.awaited_since.get_or_insert(now) < SILENCE {
+            if now - *self.awaited_since.get_or_insert(now) < tolerated {
                 return Next::Wait;
             }
         }
         // A late renewal moves the streams by itself, but not a unary call.
-        let is_suspect = silence >= SILENCE && (!state.carries_renewals || state.unary_calls > 0);
+        let is_suspect = silence >= tolerated && (!state.carries_renewals || state.unary_calls > 0);
         if since_ping >= interval && (is_suspect || silence >= interval) {
             (self.last_ping, self.awaits_pong) = (Some(now), true);
             return Next::Ping;
@@ -295,6 +296,16 @@ mod tests {
             (state, false)
         });
         assert_eq!(results, [(secs(1), Next::Ping), (secs(9), Next::GiveUp)]);
+    }
+
+    #[test]
+    fn a_grace_period_delays_the_ping() {
+        let (begin, secs) = (Instant::now(), Duration::from_secs);
+        let results = run(&mut Liveness::new(KEEPALIVE, begin), begin, secs(6), |_| {
+            let grace = secs(2);
+            (ConnectionState { grace, ..silent() }, false)
+        });
+        assert_eq!(results, [(secs(3), Next::Ping), (secs(6), Next::GiveUp)]);
     }
 
     #[test]

@@ -120,8 +120,10 @@ impl WatchStream {
             return Ok(now + timeouts.silence);
         }
 
+        // In this time a renewal takes the probe along, or a busy member responds to it.
+        let grace = stream.responses.grace().min(timeouts.progress);
         let Some(asked) = stream.progress_asked else {
-            let due = silent_since + timeouts.silence;
+            let due = silent_since + timeouts.silence + grace;
             if now < due {
                 return Ok(due);
             }
@@ -129,7 +131,7 @@ impl WatchStream {
             stream.ask_progress();
             return Ok(now + timeouts.progress);
         };
-        let due = asked.max(silent_since) + timeouts.progress;
+        let due = asked.max(silent_since) + timeouts.progress + grace;
         if now < due {
             return Ok(due);
         }

@@ -30,7 +30,7 @@ use crate::mutex::Mutex;
 use crate::options::CallOptions;
 use crate::settings;
 
-/// When a silent stream is checked.
+/// When a silent stream is checked. Each time grows by the connection's grace.
 #[derive(Clone, Copy)]
 pub(super) struct HealthTimeouts {
     /// After this long without any data the client asks the server for progress.
