@@ -61,9 +61,12 @@ class Clusters(testbed.Deployment, abc.ABC):
         urls = [member.url for member in self.standby]
         until(lambda: "Role: standby" in self.run("standby status", urls, repeat=True), "the standby")
 
-    def restart_in_turn(self, after_each: Callable[[], None]) -> None:
+    def restart_in_turn(
+        self, after_each: Callable[[], None] = lambda: None, before_each: Callable[[Member], None] = lambda _: None
+    ) -> None:
         for number, member in enumerate(self.primary):
             time.sleep(PAUSE_SECS if number else 0)
+            before_each(member)
             member.stop()
             time.sleep(DOWNTIME_SECS)
             member.start()

@@ -83,7 +83,7 @@ class Restarted(Fault):
     """A rolling restart."""
 
     def enter(self) -> None:
-        self.cluster.restart_in_turn(lambda: None)
+        self.cluster.restart_in_turn(before_each=Member.wait_for_probe)
 
 
 class Frozen(Fault):

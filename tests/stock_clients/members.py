@@ -67,6 +67,11 @@ class Member:
         self.is_ready = bool(self._get("readyz", timeout_secs))
         self.last_ready = time.time() if self.is_ready else self.last_ready
 
+    def wait_for_probe(self) -> None:
+        """Returns just after a probe, so that in every trial the proxies take equally long to notice a fault."""
+        previous = self.last_ready
+        until(lambda: self.last_ready > previous, f"a probe of {self.name}", pause_secs=0.01)
+
     def leads(self) -> bool:
         return "\netcd_server_is_leader 1" in self._get("metrics")
 

@@ -95,6 +95,8 @@ class Trial:
         assert not any(it.select("loss") for it in self.clients), "a client has failed before the fault"
 
     def _suffer(self, fault: Fault, clients: Clients) -> None:
+        if fault.serves_before:
+            fault.bad.wait_for_probe()
         self.began = time.time()
         fault.enter()
         self.entered, is_late_due = time.time(), self.scenario.must_move_clients
