@@ -136,7 +136,7 @@ impl Policy {
         self.time_dials();
         self.search();
         self.keep_up();
-        // The grace of the connections changes then.
+        // A tick at the end of a takeover restores the usual timing of liveness checks.
         self.is_due(self.session_pace().and(self.hedging.takeover_end));
         std::mem::take(&mut self.actions)
     }

@@ -224,7 +224,7 @@ fn a_move_does_not_separate_the_probes_of_a_watch_from_renewals() {
             sleep(secs(2)).await;
             deployment.costs.cpus[0].take_count();
 
-            // That is the time of ten or eleven renewals. Of the five probes, one may go alone.
+            // 32 s have up to eleven renewals. One of the five probes may need its own packet.
             sleep(secs(32)).await;
             let packets = deployment.costs.cpus[0].take_count();
             assert!((9..=12).contains(&packets), "{packets}");

@@ -120,7 +120,7 @@ impl WatchStream {
             return Ok(now + timeouts.silence);
         }
 
-        // In this time a renewal takes the probe along, or a busy member responds to it.
+        // On a busy member, a probe waits to share a renewal's packet, and may take longer.
         let grace = stream.responses.grace().min(timeouts.progress);
         let Some(asked) = stream.progress_asked else {
             let due = silent_since + timeouts.silence + grace;

@@ -125,7 +125,7 @@ impl WatchStream {
     }
 
     pub(super) async fn run(mut self) {
-        // It outlasts a stream, so that the probes stay in step with the renewals.
+        // A new stream inherits the time of the last probe, so probes stay in step with renewals.
         let mut last_probe = None;
         while self.has_watches() {
             let Some(mut stream) = self.open().await else {
