@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use keystead_tests::{Cluster, Kind, TINY_LIMITS};
 use tokio::time::sleep;
 use tonic::transport::Channel;
@@ -62,6 +63,34 @@ async fn a_leader_with_a_slow_disk_stays_leader() {
     assert_eq!(later, term, "after {written} writes");
     disks[leader].disk.slow_syncs(Duration::ZERO);
     cluster.assert_equal().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
+async fn a_write_does_not_time_out_with_an_older_one_of_its_entry() {
+    // 5 s and two election timeouts.
+    const TIME_LIMIT: Duration = Duration::from_secs(7);
+    let Some((disks, cluster)) = cluster_on_disks().await else {
+        return;
+    };
+    let leader = cluster.leader().await;
+    let slow_syncs = |time| disks.iter().for_each(|it| it.disk.slow_syncs(time));
+
+    // The writes that arrive during the first sync share an entry, which is committed after 9 s.
+    slow_syncs(Duration::from_millis(4500));
+    let writes = (0..8).map(async |turn| {
+        sleep(turn * Duration::from_millis(500)).await;
+        let began = Instant::now();
+        let written = put(cluster.channel(leader), "k", "v").await;
+        written.err().map(|error| (began.elapsed(), error))
+    });
+    let failures = Vec::from_iter(join_all(writes).await.into_iter().flatten());
+    slow_syncs(Duration::ZERO);
+
+    assert!(!failures.is_empty());
+    for (waited, error) in failures {
+        assert!(waited >= TIME_LIMIT, "after {waited:?}: {error}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -141,7 +141,8 @@ mod tests {
     }
 
     fn waiting(told: &Arc<RecordingSink>, tokens: &[u64]) -> Arc<Replies> {
-        Replies::to(vec![Waiters {
+        Replies::to([Waiters {
+            since: tokio::time::Instant::now(),
             sink: told.clone(),
             tokens: tokens.to_vec(),
         }])

@@ -2,17 +2,22 @@
 //!
 //! The proposer creates a [`Replies`] for each entry. The first of these events sends the
 //! responses: the entry is applied, the proposal is refused or times out, or the value is dropped.
+//! Each proposal has its own time limit, so older ones can time out while newer ones keep waiting.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use keystead_state::{Outcome, Refusal};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::callbacks::ReplySink;
 
 /// The tokens of consecutive records that one sink proposed in one call.
 pub(crate) struct Waiters {
+    /// When their time limit began.
+    pub(crate) since: Instant,
     pub(crate) sink: Arc<dyn ReplySink>,
     pub(crate) tokens: Vec<u64>,
 }
@@ -29,29 +34,49 @@ impl Waiters {
     }
 }
 
+/// Consecutive records of an entry. A part stays after a timeout, so that later ones keep their
+/// position.
+pub(crate) struct Part {
+    pub(crate) record_count: usize,
+    /// `None` once the waiters have timed out.
+    pub(crate) waiters: Option<Waiters>,
+}
+
 /// The results for one sink.
 type SinkReplies = (Arc<dyn ReplySink>, Vec<(u64, Outcome)>);
 
-/// The waiters of one entry, in the order of its records. Empty once they got a response.
-#[derive(Default)]
-pub(crate) struct Replies(Mutex<Vec<Waiters>>);
+/// The waiters of one entry, in the order of its records.
+pub(crate) struct Replies(Mutex<Vec<Part>>);
 
 impl Replies {
-    pub(crate) fn to(waiters: Vec<Waiters>) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(waiters)))
+    pub(crate) fn to(waiters: impl IntoIterator<Item = Waiters>) -> Arc<Self> {
+        let parts = waiters.into_iter().map(|waiters| Part {
+            record_count: waiters.tokens.len(),
+            waiters: Some(waiters),
+        });
+        Arc::new(Self(Mutex::new(parts.collect())))
     }
 
     /// Whether all waiters got a response.
     pub(crate) fn are_delivered(&self) -> bool {
-        self.0.lock().is_empty()
+        self.0.lock().iter().all(|part| part.waiters.is_none())
     }
 
     /// Responds to each record with its outcome, in one call per sink.
     pub(crate) fn deliver(&self, outcomes: Vec<Outcome>) {
         let mut outcomes = outcomes.into_iter();
         let mut by_sink: Vec<SinkReplies> = Vec::new();
-        for Waiters { sink, tokens } in self.take() {
-            let replies = tokens.into_iter().zip(outcomes.by_ref());
+        for Part {
+            record_count,
+            waiters,
+        } in self.take()
+        {
+            let outcomes = outcomes.by_ref().take(record_count);
+            let Some(Waiters { sink, tokens, .. }) = waiters else {
+                outcomes.for_each(drop);
+                continue;
+            };
+            let replies = tokens.into_iter().zip(outcomes);
             match by_sink
                 .iter_mut()
                 .find(|(known, _)| Arc::ptr_eq(known, &sink))
@@ -68,13 +93,23 @@ impl Replies {
 
     /// Responds to all remaining waiters with the same refusal.
     pub(crate) fn refuse(&self, refusal: &Refusal) {
-        for waiters in self.take() {
+        for waiters in self.take().into_iter().filter_map(|part| part.waiters) {
             waiters.refuse(refusal);
         }
     }
 
-    /// Removes the remaining waiters. The caller must respond to them.
-    pub(crate) fn take(&self) -> Vec<Waiters> {
+    /// Removes the waiters that are older than `deadline`. The caller must respond to them.
+    pub(crate) fn take_overdue(&self, now: Instant, deadline: Duration) -> Vec<Waiters> {
+        let is_overdue = |it: &mut Waiters| now.duration_since(it.since) > deadline;
+        let mut parts = self.0.lock();
+        parts
+            .iter_mut()
+            .filter_map(|part| part.waiters.take_if(is_overdue))
+            .collect()
+    }
+
+    /// Removes all parts. The caller must respond to their waiters.
+    pub(crate) fn take(&self) -> Vec<Part> {
         std::mem::take(&mut *self.0.lock())
     }
 }

@@ -29,7 +29,7 @@ use crate::leading::leadership::{Leader, Leadership};
 use crate::member_state::MemberState;
 use crate::peers::{ConnectionError, Peers};
 use crate::proposing::priority::Priority;
-use crate::proposing::queue::{Batch, EntryDraft, InFlight, ProposalQueue, newest, oldest};
+use crate::proposing::queue::{Batch, EntryDraft, InFlight, ProposalQueue};
 use crate::raft_handle::Raft;
 use crate::types::encoding;
 use crate::types::type_config::{Callback, Proposal, TypeConfig};
@@ -56,9 +56,9 @@ pub(crate) struct Proposer {
     proposed: VecDeque<Proposed>,
     /// Their payload bytes, which will soon wait for a flush.
     proposed_bytes: u64,
-    /// The last entry that timed out, until it is applied. The leader proposes nothing meanwhile:
-    /// later requests expire in the queue, where they cost nothing, instead of growing a backlog
-    /// behind which every retry times out too.
+    /// The entry in which a request last timed out, until it is applied. The leader proposes
+    /// nothing meanwhile: later requests expire in the queue, where they cost nothing, instead of
+    /// growing a backlog behind which every retry times out too.
     overdue: Weak<Replies>,
     member_state: Arc<MemberState>,
     wal: Arc<Wal>,
@@ -78,8 +78,6 @@ pub(crate) struct Proposer {
 
 /// An entry or a forwarded message.
 struct Proposed {
-    /// When its time limit began.
-    since: Instant,
     bytes: u64,
     replies: Weak<Replies>,
 }
@@ -93,7 +91,6 @@ struct Forwarded {
 
 /// An entry that openraft has refused before appending it.
 struct Returned {
-    since: Instant,
     replies: Arc<Replies>,
     stored: Bytes,
     term_bound: Vec<usize>,
@@ -190,7 +187,7 @@ impl Proposer {
                         continue;
                     }
                 }
-                // A message may be lost, and all its requests time out with the oldest one.
+                // A message may be lost, whereas queued requests can go to the next leader.
                 Leader::Other { .. } if !self.queue.is_empty() && self.is_leader_silent() => {
                     self.paused_until = Some(Instant::now() + RETRY_PAUSE);
                 }
@@ -226,21 +223,18 @@ impl Proposer {
         }
     }
 
-    fn note_proposed(&mut self, since: Instant, bytes: usize, replies: &Arc<Replies>) {
+    fn note_proposed(&mut self, bytes: usize, replies: &Arc<Replies>) {
         self.proposed_bytes += bytes as u64;
         self.proposed.push_back(Proposed {
-            since,
             bytes: bytes as u64,
             replies: Arc::downgrade(replies),
         });
     }
 
     fn forward(&mut self, leader: u64, term: u64, batches: Vec<Batch>) {
-        let replies = Replies::to(batches.iter().map(Batch::waiters).collect());
+        let replies = Replies::to(batches.iter().map(Batch::waiters));
         let bytes = batches.iter().map(Batch::bytes).sum();
-        // After a partition, the oldest request is about to time out, and the others with it.
-        let latest = oldest(&batches) + 2 * self.peers.shared.timing.election;
-        self.note_proposed(newest(&batches).min(latest), bytes, &replies);
+        self.note_proposed(bytes, &replies);
 
         // The batch is registered before it is sent, because this member may apply its entry before
         // the leader responds.
@@ -275,7 +269,6 @@ impl Proposer {
     /// queue; the others are refused.
     fn take_returned(&mut self, returned: Returned) {
         let Returned {
-            since,
             replies,
             stored,
             term_bound,
@@ -286,15 +279,14 @@ impl Proposer {
 
         let mut records = entry.records.into_iter();
         let (mut place, mut batches) = (0, Vec::new());
-        for waiters in replies.take() {
-            let count = waiters.tokens.len();
-            let records = records.by_ref().take(count).collect();
-            if term_bound.contains(&place) {
-                waiters.refuse(&Refusal::NoLeader);
-            } else {
-                batches.push(Batch::requeued(since, waiters, records));
+        for part in replies.take() {
+            let records = records.by_ref().take(part.record_count).collect();
+            match part.waiters {
+                Some(waiters) if term_bound.contains(&place) => waiters.refuse(&Refusal::NoLeader),
+                Some(waiters) => batches.push(Batch::requeued(waiters, records)),
+                None => {}
             }
-            place += count;
+            place += part.record_count;
         }
 
         self.queue.put_back(batches);
@@ -333,9 +325,10 @@ impl Proposer {
             replies.refuse(&refusal);
         } else if !replies.are_delivered() {
             // The batches still hold these waiters. Left in `replies`, they would be refused when
-            // it is dropped.
-            replies.take();
-            self.queue.put_back(batches);
+            // it is dropped. A batch that has timed out must not be sent again.
+            let parts = replies.take().into_iter().zip(batches);
+            let waiting = parts.filter_map(|(part, batch)| part.waiters.and(Some(batch)));
+            self.queue.put_back(waiting.collect());
             self.paused_until = Some(Instant::now() + RETRY_PAUSE);
         }
     }
@@ -347,7 +340,6 @@ impl Proposer {
 
     async fn propose(&mut self, term: u64, draft: EntryDraft, permit: Arc<InFlight>) {
         let EntryDraft {
-            since,
             mut records,
             origins,
             waiters,
@@ -357,7 +349,7 @@ impl Proposer {
         let replies = Replies::to(waiters);
         set_times(&mut records);
         let stored = encoding::command(records, origins);
-        self.note_proposed(since, stored.len(), &replies);
+        self.note_proposed(stored.len(), &replies);
         // The log's queue bounds how far the commits may run ahead of a slow disk.
         let limit_bytes = self
             .unflushed_limit_bytes
@@ -380,7 +372,6 @@ impl Proposer {
             Err(ClientWriteError::ForwardToLeader(_)) => {
                 // If the proposer has ended, dropping the message responds to the waiters.
                 drop(returns.send(Returned {
-                    since,
                     replies,
                     stored,
                     term_bound,
@@ -414,22 +405,21 @@ impl Proposer {
         self.forget_completed();
         self.forwards.forget_completed();
 
-        let refusal = |since: Instant| match (self.elected, self.disconnected) {
-            (Some(elected), _) if elected > since => Refusal::LeaderLost,
-            (_, Some(disconnected)) if disconnected > since => Refusal::ConnectionLost,
-            _ => Refusal::Timeout,
-        };
-        for (since, waiters) in self.queue.take_overdue(now) {
-            waiters.refuse(&refusal(since));
-        }
-
-        for Proposed { since, replies, .. } in &self.proposed {
-            if now.duration_since(*since) > self.queue.deadline
-                && let Some(replies) = replies.upgrade()
-            {
-                replies.refuse(&refusal(*since));
+        let mut overdue = self.queue.take_overdue(now);
+        for replies in self.proposed.iter().filter_map(|it| it.replies.upgrade()) {
+            for waiters in replies.take_overdue(now, self.queue.deadline) {
+                overdue.push(waiters);
                 self.overdue = Arc::downgrade(&replies);
             }
+        }
+
+        for waiters in overdue {
+            let refusal = match (self.elected, self.disconnected) {
+                (Some(elected), _) if elected > waiters.since => Refusal::LeaderLost,
+                (_, Some(disconnected)) if disconnected > waiters.since => Refusal::ConnectionLost,
+                _ => Refusal::Timeout,
+            };
+            waiters.refuse(&refusal);
         }
     }
 }

@@ -76,9 +76,8 @@ pub(crate) struct ForwardId {
 }
 
 /// The requests for one log entry.
+#[derive(Default)]
 pub(crate) struct EntryDraft {
-    /// When the oldest request was queued.
-    pub(crate) since: Instant,
     pub(crate) records: Vec<Record>,
     pub(crate) origins: Vec<Origin>,
     pub(crate) waiters: Vec<Waiters>,
@@ -236,7 +235,7 @@ impl ProposalQueue {
             |term_bound: Option<u64>| term_bound.is_none_or(|term_bound| term_bound == term);
         let batches = self.take_batches(least, meant)?;
         self.in_flight.store(true, Ordering::SeqCst);
-        let mut draft = EntryDraft::since(oldest(&batches));
+        let mut draft = EntryDraft::default();
         let requests = batches.iter().map(|batch| batch.requests.len());
         draft.records.reserve_exact(requests.sum());
         batches.into_iter().for_each(|batch| draft.add(batch));
@@ -286,9 +285,8 @@ impl ProposalQueue {
         waiting.closed && waiting.batches.is_empty()
     }
 
-    /// Removes requests that waited longer than the deadline, and returns them with the time of
-    /// their arrival.
-    pub(crate) fn take_overdue(&self, now: Instant) -> Vec<(Instant, Waiters)> {
+    /// Removes requests that waited longer than the deadline.
+    pub(crate) fn take_overdue(&self, now: Instant) -> Vec<Waiters> {
         self.change(|waiting| waiting.overdue(now, self.deadline))
     }
 }
@@ -370,23 +368,14 @@ impl Queued {
         taken
     }
 
-    fn overdue(&mut self, now: Instant, deadline: Duration) -> Vec<(Instant, Waiters)> {
+    fn overdue(&mut self, now: Instant, deadline: Duration) -> Vec<Waiters> {
         let (overdue, in_time): (VecDeque<_>, _) = std::mem::take(&mut self.batches)
             .into_iter()
             .partition(|batch| now.duration_since(batch.since) > deadline);
         self.batches = in_time;
         overdue.iter().for_each(|batch| self.discount(batch));
-        let overdue = overdue.into_iter();
-        overdue
-            .map(|batch| (batch.since, batch.into_waiters()))
-            .collect()
+        overdue.into_iter().map(Batch::into_waiters).collect()
     }
-}
-
-/// When the newest of these batches was queued.
-pub(super) fn newest(batches: &[Batch]) -> Instant {
-    let times = batches.iter().map(|batch| batch.since);
-    times.max().unwrap_or_else(Instant::now)
 }
 
 /// Takes as many requests from the front as fit into one entry.
@@ -440,9 +429,9 @@ impl Batch {
     }
 
     /// Creates a batch from requests that were proposed before and must be queued again.
-    pub(crate) fn requeued(since: Instant, waiters: Waiters, records: Vec<Record>) -> Self {
+    pub(crate) fn requeued(waiters: Waiters, records: Vec<Record>) -> Self {
         Self {
-            since,
+            since: waiters.since,
             sink: waiters.sink,
             requests: waiters.tokens.into_iter().zip(records).collect(),
             term: None,
@@ -492,6 +481,7 @@ impl Batch {
 
     fn into_waiters(self) -> Waiters {
         Waiters {
+            since: self.since,
             tokens: self.requests.iter().map(|(token, _)| *token).collect(),
             sink: self.sink,
         }
@@ -500,29 +490,14 @@ impl Batch {
     /// The tokens that wait for this batch.
     pub(crate) fn waiters(&self) -> Waiters {
         Waiters {
+            since: self.since,
             tokens: self.requests.iter().map(|(token, _)| *token).collect(),
             sink: self.sink.clone(),
         }
     }
 }
 
-/// The time when the oldest of the batches was queued.
-pub(crate) fn oldest(batches: &[Batch]) -> Instant {
-    let times = batches.iter().map(|batch| batch.since);
-    times.min().unwrap_or_else(Instant::now)
-}
-
 impl EntryDraft {
-    fn since(since: Instant) -> Self {
-        Self {
-            since,
-            records: Vec::new(),
-            origins: Vec::new(),
-            waiters: Vec::new(),
-            term_bound: Vec::new(),
-        }
-    }
-
     fn add(&mut self, batch: Batch) {
         if batch.term.is_some() {
             self.term_bound.push(self.records.len());
@@ -541,6 +516,7 @@ impl EntryDraft {
             self.records.push(record);
         }
         self.waiters.push(Waiters {
+            since: batch.since,
             sink: batch.sink,
             tokens,
         });

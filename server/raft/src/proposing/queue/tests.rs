@@ -1,6 +1,6 @@
 use futures::FutureExt as _;
 use keystead_proto::internal::RecordKind;
-use keystead_state::Outcome;
+use keystead_state::{Outcome, Reply};
 
 use super::*;
 use crate::applying::replies::Replies;
@@ -122,7 +122,7 @@ fn overdue_dropped_and_late_requests_are_refused() {
     let sink: Arc<dyn ReplySink> = told.clone();
     queue.push(&sink, vec![(7, record(1)), (8, record(1))]);
     assert!(queue.take_overdue(Instant::now()).is_empty());
-    for (_, waiters) in queue.take_overdue(Instant::now() + Duration::from_secs(2)) {
+    for waiters in queue.take_overdue(Instant::now() + Duration::from_secs(2)) {
         waiters.refuse(&Refusal::Timeout);
     }
     queue.push(&sink, vec![(9, record(1))]);
@@ -135,6 +135,32 @@ fn overdue_dropped_and_late_requests_are_refused() {
         (8, Err(Refusal::Timeout)),
         (9, Err(Refusal::Stopped)),
         (10, Err(Refusal::Stopped)),
+    ];
+    assert_eq!(*told.0.lock(), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_gets_its_own_result_after_older_ones_of_its_entry_have_timed_out() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let told = Arc::new(RecordingSink::default());
+    let sink: Arc<dyn ReplySink> = told.clone();
+    queue.push(&sink, vec![(7, record(1)), (8, record(1))]);
+    tokio::time::advance(queue.deadline).await;
+    queue.push(&sink, vec![(9, record(1))]);
+    let (draft, _) = queue.take(1, Priority::Bulk).unwrap();
+    let replies = Replies::to(draft.waiters);
+
+    for waiters in replies.take_overdue(Instant::now() + queue.deadline, queue.deadline) {
+        waiters.refuse(&Refusal::Timeout);
+    }
+    assert!(!replies.are_delivered());
+    let done = |revision| Ok(Reply::Done { revision });
+    replies.deliver(vec![done(1), done(2), done(3)]);
+
+    let expected = [
+        (7, Err(Refusal::Timeout)),
+        (8, Err(Refusal::Timeout)),
+        (9, done(3)),
     ];
     assert_eq!(*told.0.lock(), expected);
 }
