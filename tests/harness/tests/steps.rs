@@ -64,6 +64,17 @@ fn a_failed_installation_is_not_a_skip() {
 }
 
 #[test]
+fn the_summary_repeats_the_output_of_failed_steps_only() {
+    let script = ". ./steps
+        step broken sh -c 'echo its cause; false' > /dev/null
+        step complete echo its result > /dev/null
+        finish";
+    let (_, text) = bash(script);
+    assert!(text.contains("its cause"), "{text}");
+    assert!(!text.contains("its result"), "{text}");
+}
+
+#[test]
 fn an_unknown_part_is_refused_from_any_directory() {
     let (code, text) = bash("../run --long chaos chaoss");
     assert!(
