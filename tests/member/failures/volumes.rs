@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
-use keystead_tests::{Cluster, Kind, Server, eventually};
+use keystead_tests::{Cluster, Kind, Link, Server, eventually};
 
 use super::{TIMING, get, put_eventually};
 
@@ -82,6 +83,32 @@ async fn a_member_stops_on_an_older_copy_of_its_data_unless_only_the_store_is_ol
     let value = get(cluster.channel(member), "k", false).await;
     assert_eq!(value.expect("it runs").as_deref(), Some("newer"));
     cluster.assert_equal().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_voted_for_its_successor_stops_on_a_copy_without_that_vote() {
+    // A leader transfers only to a member that has responded within the last few heartbeats.
+    let timing = ["--heartbeat-interval", "1000", "--election-timeout", "5000"];
+    let cluster = Cluster::start(Kind::Keystead, 3, &timing).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let leader = cluster.leader().await;
+    put_eventually(&cluster, leader, "k", "v").await;
+    let server = cluster.member(leader);
+    let older = server.directory().join("older");
+    server.pause();
+    copy(&data(server), &older);
+    server.resume();
+    cluster.assert_equal().await;
+
+    // The delay lets the leader exit before it acknowledges an entry to its successor.
+    let slow = Link::Slow(Duration::from_millis(200));
+    for other in [1, 2].map(|offset| (leader + offset) % 3) {
+        cluster.network().set(other, leader, slow);
+    }
+    let server = cluster.member(leader);
+    server.terminate();
+    exchange(&data(server), &older);
+    stops(server, "runs on an older copy of its data").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

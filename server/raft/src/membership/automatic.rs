@@ -110,7 +110,8 @@ impl Members {
         }
     }
 
-    /// Whether a member has ever responded to a ping of this one, or acknowledged an entry.
+    /// Whether a member has ever responded to a ping or a vote request of this one, or acknowledged
+    /// an entry.
     fn has_responded(&self, id: u64) -> bool {
         let progress = self.metrics().replication.unwrap_or_default();
         matches!(progress.get(&id), Some(Some(_)))

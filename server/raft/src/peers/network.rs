@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::Stream;
 use futures::StreamExt as _;
 use futures::stream::unfold;
-use keystead_proto::peer::{peer_request, peer_response};
+use keystead_proto::peer::{Durable, peer_request, peer_response};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
@@ -171,7 +171,18 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        self.request_vote(request, false).await
+        let response = self.request_vote(request, false).await?;
+        // A member syncs its vote before it responds, whether or not it grants the request. Its last
+        // entries may not be synced, so only the term counts.
+        let durable = Durable {
+            term: response.vote.leader_id.term,
+            position: 0,
+        };
+        self.peers
+            .shared
+            .older_copy_check
+            .note(self.target, durable);
+        Ok(response)
     }
 
     async fn pre_vote(

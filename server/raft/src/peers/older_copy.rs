@@ -4,8 +4,8 @@
 //! Raft is safe only if no member forgets a vote or an entry that it has acknowledged. The member
 //! itself cannot see that it has, so the others are its witnesses:
 //!
-//! - Each member reports what it has on disk. The others remember the highest position, and repeat
-//!   it in every handshake.
+//! - Each member reports what it has on disk when it responds to a ping or a vote request. The
+//!   others remember the highest term and position, and repeat them in every handshake.
 //! - A heartbeat identifies the last entry that the follower has acknowledged to this leader, also
 //!   in earlier releases.
 //!
