@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from clients import DEADLINE_SECS, GATE_LEASE, TICK, Client, Clients
+from clients import DEADLINE_SECS, GATE_LEASE, TICK, TTL_SECS, Client, Clients
 from deployments import DEPLOYMENTS
 from faults import Fault, admin
 from scenarios import Scenario
@@ -18,6 +18,8 @@ from testbed import until
 from keystead import KeysteadError
 
 PROBE_TIMEOUT_SECS = 3
+# A fault starts about this long before a renewal of Patroni, whose dials depend on how long it has to retry.
+RENEWAL_LEAD_SECS = 1.5
 # The late clients start this long after the fault.
 LATE_SECS = 12
 # gRPC's backoff grows to about 20 s during a lasting fault.
@@ -95,6 +97,8 @@ class Trial:
         assert not any(it.select("loss") for it in self.clients), "a client has failed before the fault"
 
     def _suffer(self, fault: Fault, clients: Clients) -> None:
+        period = TTL_SECS * self.patience / 3
+        time.sleep(period - (time.time() + RENEWAL_LEAD_SECS) % period)
         if fault.serves_before:
             fault.bad.wait_for_probe()
         self.began = time.time()

@@ -28,9 +28,10 @@ class Patroni(Application):
             self.client.set_base_uri(urls[0])
         Thread(target=self.read_cache).start()
 
-        # Patroni makes one call at a time.
+        # Patroni makes one call at a time. Renewals are aligned with the clock, so that a trial can predict them.
+        period = TTL_SECS / 3
         while True:
-            next_renewal = time.monotonic() + TTL_SECS / 3
+            next_renewal = time.monotonic() + period - time.time() % period
             self.call("renewal", self.renew)
             if "replica" in self.name:
                 time.sleep(max(0, next_renewal - time.monotonic()))
