@@ -1,9 +1,10 @@
-"""Counts the harm that a trial has done, and decides where the working tree is worse than a control.
+"""Counts the harm that trials have done, and decides where the working tree is worse than a control.
 
 Each kind of client is compared by itself, so that one's gain cannot hide another's loss.
 """
 
 from collections.abc import Iterator
+from fractions import Fraction
 
 from clients import ALL, DEADLINE_SECS, Client
 from faults import Full, Hung, Lagging, Partitioned, Starting
@@ -17,8 +18,10 @@ CALLS, WATCHES, LEASES, DIALS = MEASURES = ["failed calls", "ended watches and w
 NOISE = {CALLS: (2, 1.25), WATCHES: (0, 2), LEASES: (0, 1.5), DIALS: (2, 1.25)}
 
 
-def count(measure: str, trial: Trial, name: str | None = None) -> int:
-    return sum(_harm(it, trial)[measure] for it in trial.clients if name in (None, it.name))
+def count(measure: str, trials: list[Trial], name: str | None = None) -> Fraction:
+    """The mean over the trials of one scenario on one server."""
+    total = sum(_harm(it, trial)[measure] for trial in trials for it in trial.clients if name in (None, it.name))
+    return Fraction(total, len(trials))
 
 
 def _harm(client: Client, trial: Trial) -> dict[str, int]:
@@ -33,25 +36,25 @@ def _harm(client: Client, trial: Trial) -> dict[str, int]:
     }
 
 
-def worse(measure: str, ours: Trial, control: Trial) -> Iterator[str]:
+def worse(measure: str, ours: list[Trial], control: list[Trial]) -> Iterator[str]:
     """The kinds of clients that are worse off."""
     each, factor = NOISE[measure]
     for name in ALL:
-        noise = each * sum(it.name == name for it in ours.clients)
-        if count(measure, ours, name) > factor * count(measure, control, name) + noise:
+        noise = each * sum(it.name == name for it in ours[0].clients)
+        if count(measure, ours, name) > Fraction(factor) * count(measure, control, name) + noise:
             yield name
 
 
-def exception(measure: str, ours: Trial, etcd: Trial, name: str) -> str | None:
+def exception(measure: str, ours: list[Trial], etcd: list[Trial], name: str) -> str | None:
     """The mark under which the manual explains why this client is worse off than on etcd."""
-    fault, target, secs, _, prefers_failover = ours.scenario
+    fault, target, secs, _, prefers_failover = ours[0].scenario
     is_left_behind = fault in (Hung, Lagging) and target != "all"
     ends_streams = prefers_failover or (is_left_behind and secs > STREAM_PATIENCE_SECS)
     if measure == WATCHES and ends_streams and name in ("clientv3-quiet", "grpcio-never_resumes"):
         return "(1)"
     is_sent_away = ends_streams or fault is Starting or (is_left_behind and name != "clientv3-quiet")
     # One for each round of GOAWAY.
-    allowed = (5 + secs / 3) * sum(it.name == name for it in ours.clients)
+    allowed = (5 + secs / 3) * sum(it.name == name for it in ours[0].clients)
     if measure == DIALS and is_sent_away and count(DIALS, ours, name) <= count(DIALS, etcd, name) + allowed:
         return "(2)"
     return "(3)" if (measure, fault, target) == (CALLS, Full, "all") else None

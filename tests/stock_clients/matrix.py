@@ -8,7 +8,8 @@ import fnmatch
 import os
 import pickle
 import sys
-from concurrent.futures import ProcessPoolExecutor
+from collections.abc import Iterable, Iterator
+from concurrent.futures import Future, ProcessPoolExecutor
 from pathlib import Path
 
 import rules
@@ -19,6 +20,11 @@ from scenarios import SCENARIOS, Scenario
 from trial import Trial
 
 SERVERS = ["etcd", "release", "tree"]
+# One trial cannot tell an unlucky backoff from a regression. If it shows one, the mean of this many decides.
+TRIALS = 5
+
+# One trial on each server that can run the scenario.
+Round = dict[str, Future[Trial]]
 
 
 def main() -> int:
@@ -26,7 +32,7 @@ def main() -> int:
     parser.add_argument("patterns", nargs="*", default=["*"], help="select scenarios, such as 'hung-*-7s'")
     parser.add_argument("--servers", nargs="+", choices=SERVERS, default=SERVERS)
     parser.add_argument("--results", type=Path, default=RESULTS, help="for results and logs")
-    parser.add_argument("--reuse", nargs="+", choices=SERVERS, default=[], help="take these servers' stored results")
+    parser.add_argument("--reuse", nargs="+", choices=SERVERS, default=[], help="take their stored first trials")
     parser.add_argument("--jobs", type=int, default=2 * len(os.sched_getaffinity(0)), help="concurrent clusters")
     parser.add_argument("--patience", type=int, default=1, help="multiplies every duration, for a busy machine")
     parser.add_argument("--losses-only", action="store_true", help="judge no calls and dials, which vary with the load")
@@ -40,27 +46,30 @@ def main() -> int:
             print(f"tests/stock_clients, hung: {reason}", file=skips)
     paths = {it: KEYSTEAD if it == "tree" else oracle(it) if it == "etcd" else last_release() for it in options.servers}
 
-    judged = [WATCHES, LEASES] if options.losses_only else MEASURES
     failures: list[str] = []
     print(f"Each cell has: {' / '.join(paths)}\n\n| scenario | {' | '.join(MEASURES)} |\n|---|---|---|---|---|")
     with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as pool:
-        runs = {(it, name): pool.submit(run, it, name, paths[name], options) for it in scenarios for name in paths}
-        for scenario in scenarios:
+
+        def start(scenario: Scenario, number: int) -> Round:
+            servers = [it for it in paths if it != "etcd" or scenario.fault.runs_on_etcd]
+            return {it: pool.submit(run, scenario, number, it, paths[it], options) for it in servers}
+
+        for scenario, first in {it: start(it, 0) for it in scenarios}.items():
+            further = (start(scenario, it) for it in range(1, TRIALS))
             try:
-                found = judge(scenario, {it: runs[scenario, it].result() for it in paths}, judged)
+                for failure in judge(scenario, first, further, options):
+                    failures.append(f"FAILED {scenario}: {failure}")
             except Exception as error:
-                found = [f"{error!r}{error.__cause__ or ''}"]
-            failures += [f"FAILED {scenario}: {it}" for it in found]
+                failures.append(f"FAILED {scenario}: {error!r}{error.__cause__ or ''}")
     print("", *failures, f"The logs are in {options.results}.", sep="\n")
     return bool(failures)
 
 
-def run(scenario: Scenario, server: str, binary: Path, options: argparse.Namespace) -> Trial | None:
-    if server == "etcd" and not scenario.fault.runs_on_etcd:
-        return None
-    stored = options.results / server / str(scenario) / f"patience-{options.patience}.pickle"
+def run(scenario: Scenario, number: int, server: str, binary: Path, options: argparse.Namespace) -> Trial:
+    stored = options.results / server / f"{scenario}.{number}" / f"patience-{options.patience}.pickle"
     trial = Trial(scenario, options.patience)
-    if server in options.reuse and stored.exists():
+    # Further trials are never reused, so that all servers run them under the same load.
+    if number == 0 and server in options.reuse and stored.exists():
         trial = pickle.loads(stored.read_bytes())
     else:
         trial.run(binary, stored.parent)
@@ -68,10 +77,30 @@ def run(scenario: Scenario, server: str, binary: Path, options: argparse.Namespa
     return trial
 
 
-def judge(scenario: Scenario, trials: dict[str, Trial | None], judged: list[str]) -> list[str]:
-    """Prints the scenario's row, and returns its failures."""
-    ours, cells = trials.get("tree"), []
-    failures = list(rules.violations(ours)) if ours else []
+def judge(scenario: Scenario, first: Round, further: Iterable[Round], options: argparse.Namespace) -> Iterator[str]:
+    """Prints the scenario's row, and yields its failures. The further rounds start only when they are read."""
+    judged = [WATCHES, LEASES] if options.losses_only else MEASURES
+    if "tree" in first:
+        yield from rules.violations(first["tree"].result())
+    row, failures = compare(scenario, results([first], options.servers), judged)
+    if failures:
+        print(f"Repeating {scenario}: {'; '.join(failures)}", file=sys.stderr)
+        trials = results([first, *further], options.servers)
+        for trial in trials["tree"][1:]:
+            yield from rules.violations(trial)
+        row, failures = compare(scenario, trials, judged)
+    print(row, flush=True)
+    yield from failures
+
+
+def results(rounds: list[Round], servers: list[str]) -> dict[str, list[Trial]]:
+    return {server: [it[server].result() for it in rounds if server in it] for server in servers}
+
+
+def compare(scenario: Scenario, trials: dict[str, list[Trial]], judged: list[str]) -> tuple[str, list[str]]:
+    """The scenario's row, and what is worse than on a control."""
+    ours, failures = trials.get("tree", []), []
+    cells = [f"{scenario}, mean of {len(ours)}" if len(ours) > 1 else str(scenario)]
     for measure in MEASURES:
         marks = set()
         for server, control in trials.items() if measure in judged else []:
@@ -84,12 +113,11 @@ def judge(scenario: Scenario, trials: dict[str, Trial | None], judged: list[str]
                     marks.add("**worse**")
                     failures.append(f"{name} has more {measure} than on {server}: {cell(measure, trials, name)}")
         cells.append(" ".join([cell(measure, trials), *sorted(marks)]))
-    print(f"| {scenario} | {' | '.join(cells)} |", flush=True)
-    return failures
+    return f"| {' | '.join(cells)} |", failures
 
 
-def cell(measure: str, trials: dict[str, Trial | None], name: str | None = None) -> str:
-    return " / ".join(str(count(measure, it, name)) if it else "-" for it in trials.values())
+def cell(measure: str, trials: dict[str, list[Trial]], name: str | None = None) -> str:
+    return " / ".join(f"{float(count(measure, it, name)):g}" if it else "-" for it in trials.values())
 
 
 if __name__ == "__main__":
