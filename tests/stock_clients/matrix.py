@@ -20,7 +20,7 @@ from scenarios import SCENARIOS, Scenario
 from trial import Trial
 
 SERVERS = ["etcd", "release", "tree"]
-# One trial cannot tell an unlucky backoff from a regression. If it shows one, the mean of this many decides.
+# How often a scenario runs on each server if its first trial is worse, which may be due to an unlucky backoff.
 TRIALS = 5
 
 # One trial on each server that can run the scenario.
