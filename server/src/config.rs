@@ -264,6 +264,14 @@ impl Config {
         self.max_request_bytes + MESSAGE_OVERHEAD_BYTES
     }
 
+    /// The number of threads that serve clients.
+    pub(crate) fn shard_count(&self) -> usize {
+        match self.shards {
+            0 => std::thread::available_parallelism().map_or(1, usize::from),
+            count => count,
+        }
+    }
+
     /// Chooses the memory budget if none is set. Beside a small one, the buffers that have their
     /// default sizes shrink.
     pub(crate) fn fit_to_memory(&mut self, memory_bytes: u64) {

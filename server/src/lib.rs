@@ -1,8 +1,7 @@
 //! A Keystead member: its services, its network layer and the tasks around the replicated state.
 //!
-//! [`RunningMember`] starts and stops a member; the command line and the Python package embed it.
-//! Storage, the replicated state, consensus, bootstrap and traces are crates of their own below
-//! this one.
+//! [`RunningMember`] starts and stops a member; `keystead serve` runs one in its process. Storage,
+//! the replicated state, consensus and bootstrap are crates of their own below this one.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[macro_use]
@@ -52,4 +51,5 @@ pub use keystead_storage::halt::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
 pub use lifecycle::restore_guard::RestoreGuard;
-pub use lifecycle::running_member::{Removal, RunningMember, StartError};
+pub use lifecycle::running_member::{Removal, RunningMember};
+pub use lifecycle::start_error::StartError;

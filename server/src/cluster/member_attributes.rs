@@ -1,5 +1,5 @@
 //! Announces a starting member to its cluster: its name and addresses, and the version of a new
-//! cluster. `RunningMember` calls it before it serves clients.
+//! cluster. A member does so before it serves clients.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -8,22 +8,23 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::Role;
-use keystead_raft::{Observer, ResponseFuture};
+use keystead_raft::{Identity, Observer, ResponseFuture};
 use keystead_state::{AlarmChange, Applied, AuthChange, Reader, RoleState};
 use keystead_storage::wal::EntryId;
 use keystead_tls::Revocations;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::peer_port::PeerPort;
 use super::token_upkeep;
 use crate::auth::{DeletedUsers, Tokens};
-use crate::cluster::change_queue::ChangeQueue;
+use crate::cluster::change_queue::{self, ChangeQueue, QueuedChange};
 use crate::cluster::leader_request;
-use crate::lease::Lessor;
+use crate::config::Config;
+use crate::lease::{BootClock, Lessor, RunningClock};
 use crate::member::auth::revocation::RevocationTracker;
 use crate::member::header::Headers;
-use crate::watch::Publisher;
+use crate::watch::{HubQueue, Publisher};
 
 /// Receives the events of consensus and passes them to the other parts of the member.
 pub(crate) struct ApplyObserver {
@@ -49,7 +50,55 @@ pub(crate) struct ApplyObserver {
     pub(crate) reader: Mutex<Option<Reader>>,
 }
 
+/// What the observer queues for threads that start after consensus.
+pub(crate) struct Queues {
+    /// The applied rows, for the watchers of each shard.
+    pub(crate) watch_hubs: Vec<Arc<HubQueue>>,
+    /// The membership changes that followers have forwarded, for the background thread.
+    pub(crate) member_changes: mpsc::Receiver<QueuedChange>,
+}
+
 impl ApplyObserver {
+    /// Creates the parts that follow the log, all of them empty.
+    pub(crate) fn new(
+        config: &Config,
+        identity: Identity,
+        revocations: Revocations,
+    ) -> (Arc<Self>, Queues) {
+        let lessor = Arc::new(Lessor::new(
+            Arc::new(RunningClock::new(BootClock)),
+            config.consensus.election_timeout,
+            config.lease_checkpoint_interval,
+        ));
+        // Only a primary expires leases, and the role is known only when consensus has started.
+        lessor.set_paused(true);
+
+        let (changes, member_changes) = change_queue::channel();
+        let (publisher, watch_hubs) = Publisher::new(config.shard_count());
+        let observer = Self {
+            headers: Arc::new(Headers::new(identity.cluster_id, identity.member_id)),
+            lessor,
+            tokens: Arc::new(Tokens::new(&config.tokens)),
+            data_dir: config.data_dir.clone(),
+            opened: OnceLock::new(),
+            deleted_users: DeletedUsers::new(),
+            peer_port: PeerPort::of(config),
+            revocations,
+            revocation_tracker: Mutex::new(None),
+            auth_events: watch::Sender::default(),
+            changes,
+            publisher,
+            removed: watch::Sender::new(false),
+            interruptions: watch::Sender::default(),
+            reader: Mutex::new(None),
+        };
+        let queues = Queues {
+            watch_hubs,
+            member_changes,
+        };
+        (Arc::new(observer), queues)
+    }
+
     /// Takes the role that the member has after its start, and all later ones.
     pub(crate) fn started(&self, reader: Reader) {
         *self.reader.lock() = Some(reader);

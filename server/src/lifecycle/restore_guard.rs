@@ -6,7 +6,8 @@ use keystead_raft::RestorePermit;
 use keystead_tls::Revocations;
 
 use super::peer_tls;
-use super::running_member::{StartError, listen};
+use super::ports::listen;
+use super::start_error::StartError;
 use crate::config::Config;
 use crate::net::SocketFiles;
 

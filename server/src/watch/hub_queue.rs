@@ -40,6 +40,11 @@ impl Publisher {
         )
     }
 
+    /// The number of hubs, of which each shard has one.
+    pub(crate) fn shard_count(&self) -> usize {
+        self.queues.len()
+    }
+
     /// Sends `rows` to every hub that is not paused, and wakes the idle ones. `payload_bytes` is
     /// the size of their payloads. The revisions must already be readable in the store.
     pub fn publish(&self, rows: &Batch, payload_bytes: usize) {
