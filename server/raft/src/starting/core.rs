@@ -18,6 +18,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Config as RaftConfig, SnapshotPolicy};
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
 
 use crate::applying::forwarded_writes::ForwardedWrites;
 use crate::applying::machine::Machine;
@@ -25,26 +26,18 @@ use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::disks::Disks;
 use crate::flushing::log_sync::until_synced;
-use crate::flushing::purge::Purger;
-use crate::leading::election_backoff;
-use crate::leading::failover::Failover;
-use crate::leading::handover::Handover;
 use crate::leading::incarnation;
-use crate::leading::leadership::{self, Leadership};
-use crate::leading::step_down::StepDown;
-use crate::leading::transfer::LeadershipTransfer;
+use crate::leading::leadership::Leadership;
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
 use crate::membership::Members;
-use crate::monitoring::{Monitor, alarms, markers};
-use crate::peers::{self, Peers, clone_check};
-use crate::proposing::proposer::Proposer;
+use crate::peers::{self, Peers};
 use crate::proposing::queue::ProposalQueue;
 use crate::raft_handle::Raft;
-use crate::reading::reads::{ReadContext, ReadRounds, Reads};
-use crate::serving::{self, PeerListener, ServerContext};
+use crate::reading::reads::{ReadRounds, Reads};
+use crate::serving::PeerListener;
 use crate::starting::open::StartError;
-use crate::task::spawn;
+use crate::starting::tasks::Tasks;
 use crate::types::member_info::MemberInfo;
 
 /// How long a clean stop waits for open proposals.
@@ -152,140 +145,90 @@ async fn running(
 
 impl Core {
     async fn run(self, started: oneshot::Sender<Started>, stopped: oneshot::Receiver<Stop>) {
-        let id = self.config.identity.member_id;
-        let (config, peers) = (raft_config(&self.config), Peers::new(self.peer_shared));
-        let log = self.log.reader();
+        // openraft applies the entries that are known to be committed before it returns.
+        let (id, config) = (self.config.identity.member_id, raft_config(&self.config));
+        let (peers, log) = (Peers::new(self.peer_shared), self.log.reader());
         let raft = match Raft::new(id, config, peers.clone(), self.log, self.machine).await {
             Ok(raft) => raft,
-            Err(error) => return drop(started.send(Err(StartError::Core(error.to_string())))),
+            Err(error) => return drop(started.send(Err(failed(error)))),
         };
-        let leading = self.leadership.subscribe();
-        spawn(leadership::follow(
-            raft.clone(),
-            id,
-            self.member_state.clone(),
-            self.observer,
-            self.leadership,
-        ));
-        let votes = self.member_state.vote.subscribe();
-        spawn(election_backoff::run(
-            raft.clone(),
-            votes,
-            self.config.election_timeout,
-        ));
+        let tasks = Tasks {
+            config: self.config,
+            raft: raft.clone(),
+            peers: peers.clone(),
+            log,
+            leading: self.leadership.subscribe(),
+            member_state: self.member_state,
+            queue: self.queue,
+            reader: self.reader,
+            wal: self.wal,
+            disks: self.disks,
+            flusher: self.flusher_thread.handle.clone(),
+        };
+
+        // `lead` waits for the leadership that the first of these tasks publishes. It also
+        // initializes a new cluster, which must happen before any peer is served.
+        tasks.follow_elections(self.observer, self.leadership);
         let led = tokio::select! {
-            led = lead(&raft, &self.config, &peers, leading.clone()) => led,
-            () = lacks_space(&self.wal, self.config.flush_interval) => Err(StartError::NoSpace),
+            led = lead(&raft, &tasks.config, &peers, tasks.leading.clone()) => led,
+            () = lacks_space(&tasks.wal, tasks.config.flush_interval) => Err(StartError::NoSpace),
         };
         if let Err(error) = led {
             return drop(started.send(Err(error)));
         }
-        let members = Members::new(
-            raft.clone(),
-            self.reader.clone(),
-            peers.clone(),
-            &self.config,
+
+        let members = tasks.members();
+        let monitor = tasks.monitor_health();
+        let peer_server = tasks.serve_peers(
+            self.listeners,
+            members.clone(),
+            self.reads,
+            self.install_marker,
         );
-        let members = Arc::new(members);
-        let monitor = Monitor {
-            raft: raft.clone(),
-            peers: peers.clone(),
-            disks: self.disks.clone(),
-            reader: self.reader.clone(),
-            queue: self.queue.clone(),
-        };
-        let monitor = spawn(monitor.run());
-        let (reader, queue) = (self.reader.clone(), self.queue.clone());
-        spawn(alarms::maintain(peers.shared.clone(), reader, queue));
-        let faults = self.member_state.faults.subscribe();
-        spawn(markers::keep(self.config.data_dir.clone(), faults));
-        let serving = ServerContext {
-            members: members.clone(),
-            raft: raft.clone(),
-            log: log.clone(),
-            queue: self.queue.clone(),
-            reads: self.reads,
-            reader: self.reader,
-            flusher: self.flusher_thread.handle.clone(),
-            disks: self.disks.clone(),
-            install_marker: self.install_marker,
-            unflushed_limit_bytes: self.config.unflushed_limit_bytes,
-        };
-        let serving = serving::all(peers.clone(), serving, self.listeners);
-        let serving = spawn(serving);
-        spawn(clone_check::run(peers.clone()));
-        spawn(members.clone().remove_departed());
-        spawn(incarnation::establish(
-            raft.clone(),
-            peers.clone(),
-            leading.clone(),
-            self.config.election_timeout,
-        ));
-        let handover = Handover {
-            raft: raft.clone(),
-            peers: peers.clone(),
-            log: log.clone(),
-            transfer: LeadershipTransfer::new(raft.clone(), peers.clone(), &self.config),
-        };
-        spawn(handover.run(leading.clone()));
-        spawn(self.rounds.run(ReadContext {
-            raft: raft.clone(),
-            log,
-            peers: peers.clone(),
-            leading: leading.clone(),
-            member_state: self.member_state.clone(),
-            deadline: self.config.proposal_deadline(),
-            check_interval: self.config.election_timeout,
-        }));
-        let step_down = StepDown::new(raft.clone(), peers.clone(), &self.config);
-        spawn(step_down.run(leading.clone()));
-        spawn(Failover::new(raft.clone(), peers.clone(), &self.config).run(leading.clone()));
-        let purger = Purger {
-            raft: raft.clone(),
-            peers: peers.clone(),
-            wal: self.wal.clone(),
-            flusher: self.flusher_thread.handle.clone(),
-        };
-        spawn(purger.run(self.flusher_thread.purgeable.clone()));
-        let (queue, forwards) = (self.queue.clone(), self.forwards);
-        let proposer = Proposer::new(
-            queue,
-            raft.clone(),
-            peers.clone(),
-            forwards,
-            leading,
-            self.wal.clone(),
-            self.config.unflushed_limit_bytes,
-        );
-        let proposer = spawn(proposer.run());
+        tasks.maintain_membership(members.clone());
+        tasks.hand_over_when_unfit();
+        tasks.confirm_reads(self.rounds);
+        tasks.replace_lost_leader();
+        tasks.purge_log(self.flusher_thread.purgeable.clone());
+        let proposer = tasks.propose(self.forwards);
         if started.send(Ok((raft.clone(), peers, members))).is_err() {
             return;
         }
+
         let how = tokio::select! {
             how = stopped => how.unwrap_or(Stop::AsItStands),
             reason = ended(&raft) => halt(&reason),
         };
+
+        // Peers are served until openraft has stopped, because open proposals need them.
         monitor.abort();
-        self.queue.close();
-        if how == Stop::Cleanly && tokio::time::timeout(DRAIN, proposer).await.is_err() {
-            tracing::warn!("stopping although some proposals are still pending");
-        }
-        if raft.shutdown().await.is_err() {
-            tracing::warn!("the raft core panicked");
-        }
-        serving.abort();
-        // Commands such as `hashkv` read only the store of a stopped member.
-        let applied = self.member_state.applied();
-        if how == Stop::Cleanly
-            && until_synced(&self.wal, applied, self.config.election_timeout)
-                .await
-                .is_err()
-        {
-            tracing::warn!("stopping although the log lacks applied entries");
-        }
-        self.flusher_thread.end(how == Stop::Cleanly).await;
-        self.wal.closed().await;
+        stop_raft(&tasks, proposer, how).await;
+        peer_server.abort();
+        close_storage(&tasks, self.flusher_thread, how).await;
     }
+}
+
+/// Refuses further proposals, and stops openraft. A clean stop first completes the open ones.
+async fn stop_raft(tasks: &Tasks, proposer: JoinHandle<()>, how: Stop) {
+    tasks.queue.close();
+    if how == Stop::Cleanly && tokio::time::timeout(DRAIN, proposer).await.is_err() {
+        tracing::warn!("stopping although some proposals are still pending");
+    }
+    if tasks.raft.shutdown().await.is_err() {
+        tracing::warn!("the raft core panicked");
+    }
+}
+
+/// Stops the flusher and then the log. A clean stop flushes all applied entries, because commands
+/// such as `hashkv` read only the store of a stopped member.
+async fn close_storage(tasks: &Tasks, flusher: FlusherThread, how: Stop) {
+    // A flush never passes the synced log.
+    let (applied, limit) = (tasks.member_state.applied(), tasks.config.election_timeout);
+    if how == Stop::Cleanly && until_synced(&tasks.wal, applied, limit).await.is_err() {
+        tracing::warn!("stopping although the log lacks applied entries");
+    }
+    flusher.end(how == Stop::Cleanly).await;
+    tasks.wal.closed().await;
 }
 
 fn raft_config(config: &Config) -> Arc<RaftConfig> {

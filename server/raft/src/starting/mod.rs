@@ -16,7 +16,7 @@
 //! 1. `keystead_bootstrap::identify` determines the cluster and member ids. Stored ids override the
 //!    start mode.
 //! 2. `open` opens the log and the store, and checks that they match.
-//! 3. `core` starts openraft and the member's tasks on the core thread.
+//! 3. `core` starts openraft on the core thread, and then the member's `tasks`.
 //! 4. The member compares incarnations in each handshake, before any Raft message
 //!    (`peers/history_rules.rs`).
 //!
@@ -36,3 +36,4 @@ pub(crate) mod force_new_cluster;
 pub(crate) mod open;
 pub(crate) mod recovery;
 pub(crate) mod restored;
+mod tasks;

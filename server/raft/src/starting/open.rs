@@ -102,7 +102,6 @@ pub(crate) type Log = Option<(Arc<dyn Files>, wal::Options)>;
 
 /// The open parts of a member. No log entry was applied yet.
 pub(crate) struct Parts {
-    pub(crate) data_dir: DataDir,
     pub(crate) wal: Arc<Wal>,
     pub(crate) recovered: Recovered,
     pub(crate) store: Store,
@@ -116,6 +115,8 @@ pub(crate) struct Parts {
     /// The same, as the store has it.
     pub(crate) stored_state: Option<Bytes>,
     pub(crate) install_marker: Arc<InstallMarker>,
+    /// Holds the lock. It is the last field, so that the log and the store are closed first.
+    pub(crate) data_dir: DataDir,
 }
 
 /// Opens the parts of the member's data directory, and creates them in a new one. If the disk is
