@@ -51,7 +51,10 @@ impl RecentRows {
     pub(crate) fn append(&mut self, rows: &[Row]) {
         for row in rows {
             let last = self.rows.back().map(|last| last.revision);
-            debug_assert!(last < Some(row.revision) && row.revision.main >= self.first);
+            assert!(
+                last < Some(row.revision) && row.revision.main >= self.first,
+                "a row does not follow the last one"
+            );
             if last.is_none_or(|last| last.main < row.revision.main) {
                 self.starts.push_back(self.evicted + self.rows.len() as u64);
             }

@@ -273,7 +273,7 @@ impl Flusher {
     /// Publishes the durable revision and removes the flushed entries from the queue.
     fn publish(&self, entries: usize) {
         let mut state = self.shared.state.write();
-        debug_assert!(
+        assert!(
             self.durable.revision <= state.published,
             "an unpublished revision is durable"
         );

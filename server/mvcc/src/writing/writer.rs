@@ -192,8 +192,8 @@ impl Writer {
             tables: std::mem::take(&mut self.tables),
             row_bytes: rows.iter().map(Row::cost).sum(),
         });
-        debug_assert!(self.published <= self.revision, "the revision goes back");
-        debug_assert!(
+        assert!(self.published <= self.revision, "the revision goes back");
+        assert!(
             rows.last()
                 .is_none_or(|row| row.revision.main <= self.revision),
             "a row is newer than its entry"

@@ -93,7 +93,7 @@ impl Machine {
     }
 
     async fn apply_entry(&mut self, entry: Entry) -> io::Result<Vec<Outcome>> {
-        debug_assert!(
+        assert!(
             self.applied_state
                 .last
                 .is_none_or(|last| last.index < entry.log_id.index),

@@ -52,7 +52,7 @@ impl Purger {
             }
             loop {
                 let step = self.next_step(position);
-                debug_assert!(step <= position, "a purge passes what the flusher released");
+                assert!(step <= position, "a purge passes what the flusher released");
                 if self.raft.trigger().purge_log(step - 1).await.is_err() {
                     return;
                 }

@@ -247,7 +247,7 @@ fn after(change: &MemberChange, before: &Membership) -> Result<After, Refusal> {
     if voters.is_empty() {
         return Err(Refusal::NotEnoughStarted);
     }
-    debug_assert!(
+    assert!(
         (&voters ^ &before.voter_ids().collect()).len() <= 1,
         "an entry changes more than one vote"
     );

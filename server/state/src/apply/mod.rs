@@ -240,7 +240,7 @@ impl State {
         match self.reply(command, log, position, changes, response_budget) {
             Ok(reply) => Ok(Ok(reply)),
             Err(ApplyError::Refused(refusal)) => {
-                debug_assert_eq!(
+                assert_eq!(
                     self.writer.revision(),
                     revision,
                     "a refused record has written"

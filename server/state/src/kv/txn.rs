@@ -79,7 +79,7 @@ pub(crate) fn txn(
     verify(txn, lease_table, request, &mut Path(path.iter()))?;
     let mut path = Path(path.iter());
     let mut response = execute(txn, lease_table, request, &mut path, response_budget)?;
-    debug_assert_eq!(path.0.len(), 0, "a chosen branch has not run");
+    assert_eq!(path.0.len(), 0, "a chosen branch has not run");
     response.header = Some(header(txn.current()));
     Ok(response)
 }

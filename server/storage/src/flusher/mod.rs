@@ -385,7 +385,7 @@ impl Task {
             self.space.on_success(&self.flusher);
         }
 
-        debug_assert!(
+        assert!(
             flushed.commits.is_empty() || flushed.position <= bound,
             "a flush has passed the synced log"
         );

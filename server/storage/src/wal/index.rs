@@ -113,11 +113,11 @@ impl LogIndex {
 
     /// Adds an entry after the last one. It is not on disk yet.
     pub(super) fn push(&mut self, entry: &Entry, serial: u64) {
-        debug_assert!(
+        assert!(
             self.next().is_none_or(|next| next == entry.id.index),
             "an entry does not follow the last one"
         );
-        debug_assert!(
+        assert!(
             self.slots.back().is_none_or(|last| last.serial < serial),
             "serial numbers do not rise"
         );
@@ -151,7 +151,7 @@ impl LogIndex {
             .and_then(|at| usize::try_from(at).ok());
         match at.and_then(|at| self.slots.get_mut(at)) {
             Some(slot) if slot.serial == serial => {
-                debug_assert!(slot.location.is_none(), "an entry is written twice");
+                assert!(slot.location.is_none(), "an entry is written twice");
                 slot.location = Some(location);
             }
             _ => {}

@@ -285,7 +285,7 @@ impl Writer {
                 crc: placed.crc,
             };
             state.index.locate(placed.index, placed.serial, location);
-            debug_assert!(
+            assert!(
                 state.synced_serial < placed.serial,
                 "entries are synced out of order"
             );
