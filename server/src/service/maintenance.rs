@@ -44,6 +44,13 @@ impl Maintenance {
         metadata: &Metadata,
         _: StatusRequest,
     ) -> Result<StatusResponse, GrpcStatus> {
+        // After a crash, a member's revision is lower than before until it has caught up. etcd
+        // serves nothing in that time, so programs that use its Go client never see it go back.
+        if metadata.library.is_go()
+            && let Err(refused) = gate::check(&self.member, Needs::Member, metadata)
+        {
+            return Err(refused.after_pause(&self.member).await);
+        }
         self.member.require_user(metadata).await?;
         let (sizes, raft) = (
             self.member.reader.store().sizes(),

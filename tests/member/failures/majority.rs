@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use keystead_proto::etcdserverpb::PutRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
-use keystead_tests::{Cluster, Kind, Link};
+use keystead_proto::etcdserverpb::{PutRequest, StatusRequest};
+use keystead_tests::{Cluster, Kind, Link, Unary};
 use tokio::time::sleep;
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use super::stalled_disk::page;
@@ -125,4 +126,27 @@ async fn a_member_that_cannot_publish_its_new_address_says_why() {
     );
     cluster.member(1).launch();
     put_eventually(&cluster, 0, "k", "v").await;
+}
+
+/// The revision of a restarted member may be lower than one that it reported before its crash.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_member_reports_its_status_to_go_clients_only_once_it_has_caught_up() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &TIMING).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    put_eventually(&cluster, 0, "k", "v").await;
+    let revision = cluster.assert_equal().await;
+    (0..3).for_each(|member| cluster.member(member).kill());
+    cluster.member(0).launch();
+
+    let url = format!("http://{}", cluster.members()[0].address());
+    let go = Channel::from_shared(url).expect("a URL");
+    let go = go.user_agent("grpc-go/1.71.1").expect("ASCII");
+    let status = async || StatusRequest {}.send(go.connect_lazy()).await;
+    eventually("its status", async || cluster.status(0).await.ok()).await;
+    let refused = status().await.expect_err("it has not caught up");
+    assert_eq!(refused.code(), Code::Unavailable, "{refused}");
+
+    cluster.member(1).launch();
+    let status = eventually("its status for Go", async || status().await.ok()).await;
+    assert_eq!(status.header.expect("a header").revision, revision);
 }
