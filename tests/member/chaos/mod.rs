@@ -30,7 +30,8 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use keystead_proto::etcdserverpb::{CompactionRequest, LeaseLeasesRequest};
 use keystead_tests::{
-    Cluster, Kind, Random, TINY_LIMITS, Unary, is_long, seed, skip_unless_long, times,
+    Cluster, Kind, LossyDirectory, Random, TINY_LIMITS, Unary, is_long, seed, skip_unless_long,
+    times,
 };
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
@@ -45,8 +46,6 @@ use nemesis::Nemesis;
 use observations::{Count, Observations, counts_in_logs};
 use watch_rules::CheckedEvents;
 use watchers::Watchers;
-
-use crate::power::disk::LossyDirectory;
 
 /// One cycle per fault.
 const CYCLES: u64 = 23;

@@ -9,7 +9,7 @@ use keystead_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MoveLeaderRequest,
 };
-use keystead_tests::{Cluster, Kind, Link, Random, eventually, is_long};
+use keystead_tests::{Cluster, Kind, Link, LossyDirectory, Random, eventually, is_long};
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -18,7 +18,6 @@ use tonic::transport::Channel;
 use super::observations::{
     Count, Observations, snapshot_interruptions_and_resumptions, truncations,
 };
-use crate::power::disk::LossyDirectory;
 
 /// The smallest cluster that keeps its quorum without two members.
 const FIVE: usize = 5;

@@ -4,12 +4,11 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use keystead_tests::{Cluster, Kind, TINY_LIMITS};
+use keystead_tests::{Cluster, Kind, LossyDirectory, TINY_LIMITS};
 use tokio::time::sleep;
 use tonic::transport::Channel;
 
 use super::{TIMING, get, put};
-use crate::power::disk::LossyDirectory;
 
 /// The time of a sync on the slow disk: half an election timeout.
 const SLOW_SYNC: Duration = Duration::from_millis(500);

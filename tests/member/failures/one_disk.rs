@@ -14,7 +14,7 @@ use futures::future::select;
 use keystead_client::Client;
 use keystead_lossyfs::{Errno, Fault as FailedOperation};
 use keystead_proto::etcdserverpb::{HashKvRequest, MemberRemoveRequest};
-use keystead_tests::{Cluster, Kind, SmallDisk, Unary, eventually, is_long};
+use keystead_tests::{Cluster, Kind, LossyDirectory, SmallDisk, Unary, eventually, is_long};
 use tokio::time::sleep;
 use tonic::transport::Channel;
 
@@ -23,7 +23,6 @@ use super::stalled_disk::page;
 use super::streams::watch;
 use super::{leader_among, put, put_eventually};
 use crate::client::client_of;
-use crate::power::disk::LossyDirectory;
 
 /// A value that the test finds in the member's files.
 const MARK: &str = "this value lies in the damaged block";

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::Request;
 use keystead_server::snapshot::read_end_state;
-use keystead_tests::{Cluster, Kind, Server, eventually, http, metric};
+use keystead_tests::{Cluster, Kind, LossyDirectory, Server, eventually, http, metric};
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -12,7 +12,7 @@ use super::histories::{run, save};
 use super::leader::grant;
 use super::streams::{end, keep_alive, watch};
 use super::{TIMEOUT, leader_among, logs, put, put_eventually};
-use crate::power::disk::{LossyDirectory, OnLossyDisk};
+use crate::power::disk::OnLossyDisk;
 
 /// Waits until a page has the status `code`, and returns its text.
 pub(super) async fn page(server: &Server, path: &str, code: &str) -> String {

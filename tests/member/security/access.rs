@@ -5,13 +5,12 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use keystead_client::Kind;
-use keystead_tests::{Deployment, eventually};
+use keystead_tests::{Deployment, LossyDirectory, eventually};
 use rustix::process::Signal;
 
 use super::caller::{Caller, NO_RESPONSE, Outcome};
 use super::methods::{DIAGNOSTIC, DISRUPTIVE, Method, Needs};
 use crate::corruption::{DATA_FILE, WRITTEN, alter_bytes};
-use crate::power::disk::LossyDirectory;
 
 /// The value of the key `secret`.
 const SECRET: &str = "only-root-reads-this";

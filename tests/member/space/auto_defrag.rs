@@ -5,12 +5,11 @@ use std::path::Path;
 
 use keystead_lossyfs::HeldReads;
 use keystead_proto::etcdserverpb::{DefragmentRequest, HashRequest, StatusRequest};
-use keystead_tests::{Random, Server, Unary, eventually, metric};
+use keystead_tests::{LossyDirectory, Random, Server, Unary, eventually, metric};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{LIMITS, SmallDisk, alarms, retry_while_busy};
 use crate::conformance::requests::{compact, delete_range, put};
-use crate::power::disk::LossyDirectory;
 
 const EAGER: [&str; 4] = [
     "--auto-defrag-min-free-bytes",

@@ -11,10 +11,10 @@ use std::process::Command;
 
 use keystead_proto::etcdserverpb::DefragmentRequest;
 use keystead_tests::{
-    Cluster, Kind, Server, Unary, eventually, keystead, oldest_segment, oracle, output_of,
+    Cluster, Kind, LossyDirectory, Server, Unary, eventually, keystead, oldest_segment, oracle,
+    output_of,
 };
 
-use super::disk::LossyDirectory;
 use super::faults::disarm;
 use crate::conformance::requests::{compact, put};
 use data::{Data, copy_durably};

@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use keystead_lossyfs::{Errno, Fault, LossyFs};
-use keystead_tests::{Server, is_long, seed};
+use keystead_tests::{LossyDirectory, Server, is_long, seed};
 use tokio::time::sleep;
 
 use super::data::Data;
-use crate::power::disk::LossyDirectory;
 use crate::power::faults::disarm;
 
 /// The error, whether all later operations fail too, and whether the power is cut before the next
