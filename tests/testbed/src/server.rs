@@ -182,7 +182,7 @@ impl Server {
     }
 
     /// The process id, shared with other tasks: 0 while the server is not running.
-    pub(crate) fn watched_pid(&self) -> Arc<AtomicU32> {
+    pub fn watched_pid(&self) -> Arc<AtomicU32> {
         self.pid.clone()
     }
 

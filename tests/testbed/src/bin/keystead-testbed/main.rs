@@ -1,5 +1,5 @@
-//! The testbed for suites in other languages. `testbed.py` and `testbed.js` drive `serve`; shell, C
-//! and the JVM use `run`. They find this program through `KEYSTEAD_TESTBED`, or else in
+//! The testbed for suites in other languages. `testbed.py`, `testbed.js` and `tests/robustness`
+//! drive `serve`; shell, C and the JVM use `run`. They find this program through `KEYSTEAD_TESTBED`, or else in
 //! `target/debug`. Members run `KEYSTEAD_BIN`, or else the `keystead` in this program's directory.
 //!
 //! # `run [--etcd] [--members N] [--reference] -- COMMAND...`
@@ -38,9 +38,14 @@
 //! | `trap` | `handle`, `trap`, `patterns`, `unless` | Arms a [`Trap`](keystead_testbed::Trap), `request` or `response`, for bytes at which one of `patterns` begins and none of `unless`. A pattern is an array of bytes, with `null` for any byte. |
 //! | `heal` | `handle` | Opens the link, ends a stall, disarms the trap and releases the trapped connections. |
 //! | `inspect` | `handle` | Returns `has_sprung` and `is_healthy` of a relay. |
-//! | `network` | `relays`, `targets`, `pids` | Starts a [`Network`](keystead_testbed::Network) between running members, and returns its handle. |
+//! | `network` | `relays`, `targets`, and `pids` or `members` | Starts a [`Network`](keystead_testbed::Network) between running processes, or between members that may restart, and returns its handle. |
 //! | `isolate` | `handle`, `member`, `link` | Sets all links of the network's member with this index. |
-//! | `close` | `handle` | Removes a member, a deployment, a relay or a network. |
+//! | `route` | `handle`, `from`, `to`, `link` | Sets the network's link from one member to another. |
+//! | `lossy_disk` | | Mounts a disk that can lose unsynced data. Returns `handle` and `data`, a path for `--data-dir`; or `null` after it has reported a skip. |
+//! | `cut_power` | `handle`, `seed` | Discards a random part of a lossy disk's unsynced data. Its member must be dead. |
+//! | `slow_syncs` | `handle`, `delay_ms` | Delays every sync of a lossy disk. |
+//! | `small_disk` | `size_mib` | Mounts a disk that a test can fill. Returns the same as `lossy_disk`. |
+//! | `close` | `handle` | Removes a member, a deployment, a relay, a network or a disk. Close a member before its disk. |
 
 mod run;
 mod serve;

@@ -11,11 +11,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use keystead_harness::SmallDisk;
 use keystead_testbed::{
-    Deployment, Kind, Link, Network, Relay, Server, Trap, eventually, free_address, free_addresses,
-    free_ports,
+    Deployment, Kind, Link, LossyDirectory, Network, Relay, Server, Trap, eventually, free_address,
+    free_addresses, free_ports,
 };
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -25,6 +27,7 @@ use tokio::runtime::Handle;
 /// Bytes, with `None` for any byte.
 type Pattern = Vec<Option<u8>>;
 type Member = Mutex<Server>;
+type LossyDisk = Mutex<LossyDirectory>;
 
 #[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -52,8 +55,18 @@ enum Request {
     Trap { handle: u64, trap: Trap, patterns: Vec<Pattern>, unless: Vec<Pattern> },
     Heal { handle: u64 },
     Inspect { handle: u64 },
-    Network { relays: Vec<SocketAddr>, targets: Vec<SocketAddr>, pids: Vec<u32> },
+    Network {
+        relays: Vec<SocketAddr>,
+        targets: Vec<SocketAddr>,
+        #[serde(default)] pids: Vec<u32>,
+        #[serde(default)] members: Vec<u64>,
+    },
     Isolate { handle: u64, member: usize, link: Link },
+    Route { handle: u64, from: usize, to: usize, link: Link },
+    LossyDisk {},
+    CutPower { handle: u64, seed: u64 },
+    SlowSyncs { handle: u64, delay_ms: u64 },
+    SmallDisk { size_mib: u64 },
     Close { handle: u64 },
 }
 
@@ -72,7 +85,7 @@ pub fn serve(runtime: &Handle) {
     });
 }
 
-/// The members, deployments, relays and networks, by their handles.
+/// The members, deployments, relays, networks and disks, by their handles.
 #[derive(Default)]
 struct Testbed {
     resources: Mutex<HashMap<u64, Arc<dyn Any + Send + Sync>>>,
@@ -163,8 +176,12 @@ impl Testbed {
                 relays,
                 targets,
                 pids,
+                members,
             } => {
-                let pids = pids.into_iter().map(|pid| Arc::new(pid.into())).collect();
+                let mut pids = Vec::from_iter(pids.into_iter().map(|pid| Arc::new(pid.into())));
+                for member in members {
+                    pids.push(self.get::<Member>(member)?.lock().watched_pid());
+                }
                 let network = Network::start(&relays, &targets, pids).await;
                 return Ok(self.insert(network).into());
             }
@@ -173,6 +190,19 @@ impl Testbed {
                 member,
                 link,
             } => self.get::<Network>(handle)?.isolate(member, link),
+            Request::Route {
+                handle,
+                from,
+                to,
+                link,
+            } => self.get::<Network>(handle)?.set(from, to, link),
+            Request::LossyDisk {} => return Ok(self.lossy_disk().into()),
+            Request::CutPower { handle, seed } => self.get::<LossyDisk>(handle)?.lock().cut(seed),
+            Request::SlowSyncs { handle, delay_ms } => {
+                let delay = Duration::from_millis(delay_ms);
+                self.get::<LossyDisk>(handle)?.lock().disk.slow_syncs(delay);
+            }
+            Request::SmallDisk { size_mib } => return Ok(self.small_disk(size_mib).into()),
             Request::Close { handle } => {
                 let resource = self.resources.lock().remove(&handle);
                 // This may take long, so it happens without the lock.
@@ -243,6 +273,18 @@ impl Testbed {
             Vec::from_iter((1..=members).map(|it| format!("https://{}", deployment.host(it))));
         let directory = deployment.directory();
         json!({"handle": self.insert(deployment), "directory": directory, "endpoints": endpoints})
+    }
+
+    fn lossy_disk(&self) -> Option<Value> {
+        let directory = LossyDirectory::mount()?;
+        let data = directory.data();
+        Some(json!({"handle": self.insert(LossyDisk::new(directory)), "data": data}))
+    }
+
+    fn small_disk(&self, size_mib: u64) -> Option<Value> {
+        let disk = SmallDisk::tmpfs(size_mib)?;
+        let data = disk.path().join("data");
+        Some(json!({"handle": self.insert(disk), "data": data}))
     }
 
     fn insert(&self, resource: impl Any + Send + Sync) -> u64 {
