@@ -25,12 +25,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// stopAndDumpLogs kills the members once all have applied `revision`. It returns the output of
-// `dump_log` for each, and the index up to which all have applied their logs.
-func (c *cluster) stopAndDumpLogs(revision int64) (dumps []string, applied uint64) {
+// stopAndDumpLogs kills the members once all have applied every acknowledged write. It returns the
+// output of `dump_log` for each, and the index up to which all have applied their logs.
+func (c *cluster) stopAndDumpLogs() (dumps []string, applied uint64) {
 	applied = math.MaxUint64
 	for _, m := range c.members {
-		applied = min(applied, c.awaitRevision(m, revision).RaftAppliedIndex)
+		// This linearizable read waits for the applied index, which a status may report later than the revision.
+		c.testbed.do("ready", fields{"handle": m.Handle})
+		applied = min(applied, c.status(m).RaftAppliedIndex)
 	}
 	for _, m := range c.members {
 		c.kill(m)

@@ -84,7 +84,7 @@ func run(t *testing.T, s scenario) {
 	evidence.Client = record(c, logger, load, s.faults)
 
 	var applied uint64
-	evidence.logs, applied = c.stopAndDumpLogs(lastRevision(evidence.Client))
+	evidence.logs, applied = c.stopAndDumpLogs()
 	records, err := mergeLogs(evidence.logs, applied)
 	require.NoError(t, err)
 	requests, err := admittedRequests(records)

@@ -84,7 +84,8 @@ func shortLogs(c *cluster) {
 }
 
 // mixedReleases keeps the last member on the last release, so that the cluster's format stays one
-// that allows a rollback.
+// that allows a rollback. The first member never runs it: the suite's compactor asks that member
+// for its status, and panics if the revision goes back, as it can in 0.5.0 and earlier.
 func mixedReleases(c *cluster) {
 	c.members[2].binary = c.lastRelease()
 }

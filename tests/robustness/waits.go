@@ -56,9 +56,9 @@ func (c *cluster) status(m *member) *pb.StatusResponse {
 	return c.awaitStatus(m, "report its status", func(*pb.StatusResponse) bool { return true })
 }
 
-func (c *cluster) awaitRevision(m *member, revision int64) *pb.StatusResponse {
+func (c *cluster) awaitRevision(m *member, revision int64) {
 	c.t.Helper()
-	return c.awaitStatus(m, fmt.Sprint("reach revision ", revision), func(status *pb.StatusResponse) bool {
+	c.awaitStatus(m, fmt.Sprint("reach revision ", revision), func(status *pb.StatusResponse) bool {
 		return status.Header.Revision >= revision
 	})
 }
