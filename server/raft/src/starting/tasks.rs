@@ -119,7 +119,8 @@ impl Tasks {
         spawn(serving::all(self.peers.clone(), context, listeners))
     }
 
-    /// Detects a clone of this member, removes departed members, and gives a new incarnation its id.
+    /// Detects a clone of this member, removes departed members, and gives a new incarnation its
+    /// id.
     pub(super) fn maintain_membership(&self, members: Arc<Members>) {
         spawn(clone_check::run(self.peers.clone()));
         spawn(members.remove_departed());
