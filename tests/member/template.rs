@@ -7,9 +7,10 @@ use keystead_client::{Access, Client, KeyRange, Op, Permission, Put, Txn};
 use keystead_tests::{Kind, Process, Server, eventually, keystead, skip};
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::nameserver::programs::recipe;
 use crate::nameserver::{add, client, delete, on_each};
 
 const LIST: &str = "{{ service('services/api') | map(attribute='address') | join(' ') }}\n";
@@ -60,6 +61,40 @@ impl Directory {
 async fn put(client: &Client, key: &str, value: &str) {
     let put = client.put(key.to_owned(), value.to_owned());
     put.await.expect("a write");
+}
+
+#[tokio::test]
+async fn the_recipes_send_no_plain_text_to_an_endpoint_that_requires_tls() {
+    on_each(async |server| {
+        let client = client(server);
+        let render = async |marker| {
+            let directory = Directory::with(recipe(marker));
+            let mut command = directory.run(server, &[&directory.path("file"), "--once"]);
+            assert!(command.ended().await.success());
+            directory.read("file")
+        };
+        for (address, metadata) in [
+            ("10.0.0.1:80", Value::Null),
+            ("10.0.0.2:80", json!({"secure": false})),
+            ("10.0.0.3:8443", json!({"secure": true})),
+            ("10.0.0.4:8443", json!({"secure": "True"})),
+            ("https://10.0.0.5", Value::Null),
+        ] {
+            let entry = json!({"Addr": address, "Metadata": metadata}).to_string();
+            let key = format!("services/api/{}", address.replace('/', ""));
+            put(&client, &key, &entry).await;
+        }
+
+        let traefik = render("loadBalancer").await;
+        let urls = Vec::from_iter(traefik.split('"').filter(|it| it.contains("://")));
+        let expected = "http://10.0.0.1:80 http://10.0.0.2:80 \
+            https://10.0.0.3:8443 https://10.0.0.4:8443 https://10.0.0.5:443";
+        assert_eq!(urls.join(" "), expected);
+        let nginx = render("| nginx").await;
+        let servers = Vec::from_iter(nginx.split(' ').filter(|it| it.starts_with("10.")));
+        assert_eq!(servers, ["10.0.0.1:80", "10.0.0.2:80"]);
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -63,6 +63,7 @@ fn fields(state: &State, endpoint: &Endpoint, weight: u16) -> Result<Value, Erro
             fields.push(("ip", Value::from(&host)));
         }
         fields.push(("host", host.into()));
+        fields.push(("secure", location.is_https.into()));
         if let Some(port) = location.port {
             fields.push(("port", port.into()));
             fields.push(("host_port", location.to_string().into()));

@@ -46,6 +46,7 @@ fn templates_see_services_and_keys() {
         ("{% for e in service('services/api', tag='v2') %}{{ e.address }} {{ e.zone }} {{ e.tags[0] }}{% endfor %}", "b:80 z v2"),
         ("{{ service('services/api/admin') | map(attribute='weight') | join(' ') }}", "128 256 0 1"),
         ("{{ service('services/api') | map(attribute='ip', default='-') | join(' ') }}", "- fd00::1 -"),
+        ("{{ service('services/api') | map(attribute='secure', default='-') | join(' ') }}", "false false -"),
         ("{% for e in service('services/api') if e.zone is quotable('nginx') %}{{ e.zone | nginx }}{% endfor %}", "\"z\""),
         ("{{ key('odd/dollar') is quotable('nginx') }} {{ key('odd/dollar') is quotable('shell') }}", "false true"),
         ("{{ service('services/none') | length }}", "0"),
