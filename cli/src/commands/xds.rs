@@ -1,12 +1,15 @@
 //! `xds`: runs an xDS server for the service registry until it is stopped.
 
+use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
+use keystead_atomic_file::{DEFAULT_MODE, Draft};
 use keystead_client::{Location, text_file};
 use keystead_supervisor::StopSignals;
 use keystead_xds::{Error, Options, ServiceConfig, Tls, XdsServer};
+use serde_json::Value;
 
 use super::dns::upstream;
 use crate::command_error::{CommandError, Exit, Result};
@@ -18,7 +21,7 @@ use crate::service_log;
 #[command(after_help = "\
 It prints the bootstrap configuration for gRPC clients, which then dial xds:///api for services/api.
 
-Example: keystead xds > xds.json & export GRPC_XDS_BOOTSTRAP=$PWD/xds.json")]
+Example: keystead xds --bootstrap-file xds.json & export GRPC_XDS_BOOTSTRAP=$PWD/xds.json")]
 pub struct Xds {
     /// The IP address and port for xDS
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8602")]
@@ -27,6 +30,10 @@ pub struct Xds {
     /// [default: that of --listen, or this host's name]
     #[arg(long, value_name = "HOST[:PORT]", value_parser = advertised, value_delimiter = ',')]
     advertise: Vec<Location>,
+    /// Write the bootstrap configuration to this file instead of printing it. The file is replaced
+    /// atomically, and a failed start never empties it
+    #[arg(long, value_name = "FILE")]
+    bootstrap_file: Option<PathBuf>,
     /// Timeouts and retries for gRPC clients, which ignore their own: a gRPC service config, as JSON
     /// or a file, for one service or for all others. Repeatable
     #[arg(long, value_name = "[SERVICE=]CONFIG", value_parser = service_config)]
@@ -72,15 +79,31 @@ impl Xds {
         let mut signals = StopSignals::listen()?;
         let server = XdsServer::bind(options).await?;
         let bootstrap = server.bootstrap();
-        context
-            .printer
-            .text_or_json(&bootstrap.to_string(), &bootstrap)?;
+        match &self.bootstrap_file {
+            Some(file) => replace(file, &bootstrap).map_err(|cause| {
+                let message = format!("cannot write {}: {cause}", file.display());
+                CommandError::new(Exit::Error, message)
+            })?,
+            None => context
+                .printer
+                .text_or_json(&bootstrap.to_string(), &bootstrap)?,
+        }
         service_log::start_all(&["keystead_catalog", "keystead_xds"])?;
         tokio::select! {
             ended = server.run(&context.client) => Ok(ended?),
             () = signals.next() => Ok(()),
         }
     }
+}
+
+fn replace(file: &Path, bootstrap: &Value) -> io::Result<()> {
+    // The rename would replace a device or a link, such as /dev/stdout.
+    if file.symlink_metadata().is_ok_and(|it| !it.is_file()) {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let draft = Draft::new(file, DEFAULT_MODE)?;
+    writeln!(draft.file(), "{bootstrap}")?;
+    draft.sync()?.commit()
 }
 
 fn advertised(text: &str) -> std::result::Result<Location, String> {

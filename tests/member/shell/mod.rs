@@ -16,6 +16,7 @@ mod services_file;
 mod status;
 mod supervisor;
 mod token;
+mod xds;
 
 use std::ffi::OsStr;
 use std::path::Path;
