@@ -29,7 +29,7 @@ def discovery() -> None:
 
     bootstrap = json.loads(run(f"{busybox} sh -c 'echo $GRPC_XDS_BOOTSTRAP_CONFIG'"))
     assert bootstrap == json.loads(run(f"kubectl logs deployment/{release.name}-xds | grep xds_servers"))
-    server = bootstrap["xds_servers"][0]["server_uri"].replace(":", " ")
+    server = bootstrap["xds_servers"][0]["server_uri"].removeprefix("dns:///").replace(":", " ")
     wait_until("the pod reaches xDS", lambda: bool(run(f"{busybox} nc {server} -e busybox true && echo connected")))
 
     run("kubectl delete pod registered")

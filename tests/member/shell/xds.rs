@@ -5,6 +5,7 @@ use std::path::Path;
 
 use keystead_tests::{Process, free_address, keystead};
 use rustix::process::Signal;
+use serde_json::Value;
 
 /// Runs the command line of the systemd unit, with `directory` as its runtime directory.
 fn start_unit(directory: &Path, flags: &str) -> Process {
@@ -18,7 +19,10 @@ fn start_unit(directory: &Path, flags: &str) -> Process {
             .replace("/run/keystead-xds", &directory.to_string_lossy())
             .replace("${XDS_HTTP}", "127.0.0.1:0")
     }));
-    Process::start(&words[0], &Vec::from_iter(words[1..].iter().map(|it| &**it)))
+    Process::start(
+        &words[0],
+        &Vec::from_iter(words[1..].iter().map(|it| &**it)),
+    )
 }
 
 #[tokio::test]
@@ -46,6 +50,23 @@ async fn only_a_successful_start_of_the_unit_replaces_the_bootstrap() {
     let second = start("--listen=127.0.0.1:0 --advertise=10.0.0.1:1");
     second.logs("serving xDS").await;
     assert!(bootstrap().contains(r#""server_uri":"10.0.0.1:1""#));
+}
+
+#[tokio::test]
+async fn no_host_in_the_bootstrap_looks_like_a_scheme() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let address = free_address();
+    let flags = format!("--listen={address} --advertise=xds,unix,dns:1,10.0.0.1,[fd00::1]:2");
+    let command = start_unit(directory.path(), &flags);
+    command.logs("serving xDS").await;
+
+    let file = fs::read(directory.path().join("bootstrap.json")).expect("the file exists");
+    let bootstrap: Value = serde_json::from_slice(&file).expect("it is JSON");
+    let servers = bootstrap["xds_servers"].as_array().expect("a list");
+    let targets = Vec::from_iter(servers.iter().filter_map(|it| it["server_uri"].as_str()));
+    let expected = "dns:///xds:PORT dns:///unix:PORT dns:///dns:1 10.0.0.1:PORT [fd00::1]:2";
+    let port = address.port().to_string();
+    assert_eq!(targets.join(" "), expected.replace("PORT", &port));
 }
 
 #[tokio::test]

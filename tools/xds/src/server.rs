@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use keystead_catalog::{CatalogUpdater, Lookups, http};
-use keystead_client::{Client, Location};
+use keystead_client::{Client, Host, Location};
 use keystead_tls::{Acceptor, Handshakes, KeyPair, Settings};
 use parking_lot::RwLock;
 use serde_json::{Value, json};
@@ -98,9 +98,9 @@ impl XdsServer {
                 "private_key_file": "client.key",
             }}),
         };
-        let servers = self.advertised().into_iter().map(|address| {
+        let servers = self.advertised().into_iter().map(|target| {
             json!({
-                "server_uri": address,
+                "server_uri": target,
                 "channel_creds": [credentials],
                 "server_features": ["xds_v3"],
             })
@@ -109,19 +109,25 @@ impl XdsServer {
         json!({"xds_servers": Vec::from_iter(servers), "node": {"id": "client", "locality": {}}})
     }
 
+    /// The gRPC targets of the servers in the bootstrap.
     fn advertised(&self) -> Vec<String> {
-        let port = self.address.port();
-        let with_port = |server: &Location| match server.port {
-            Some(_) => server.to_string(),
-            None => format!("{server}:{port}"),
+        let own_port = self.address.port();
+        // Without a scheme, gRPC would take a host named `xds`, `dns` or `unix` for one.
+        let by_name = |name: &str, port| format!("dns:///{name}:{port}");
+        let target = |server: &Location| {
+            let port = server.port.unwrap_or(own_port);
+            match &server.host {
+                Host::Ip(ip) => SocketAddr::new(*ip, port).to_string(),
+                Host::Name(name) => by_name(name, port),
+            }
         };
         match &self.options.advertise[..] {
             [] if self.address.ip().is_unspecified() => {
                 let system = rustix::system::uname();
-                vec![format!("{}:{port}", system.nodename().to_string_lossy())]
+                vec![by_name(&system.nodename().to_string_lossy(), own_port)]
             }
             [] => vec![self.address.to_string()],
-            servers => servers.iter().map(with_port).collect(),
+            servers => servers.iter().map(target).collect(),
         }
     }
 

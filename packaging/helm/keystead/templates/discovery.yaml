@@ -103,7 +103,7 @@ data:
   bootstrap.json: |
     {
       "xds_servers": [
-        { "server_uri": {{ quote $xdsAddress }}, "channel_creds": [{ "type": "insecure" }], "server_features": ["xds_v3"] }
+        { "server_uri": "dns:///{{ $xdsAddress }}", "channel_creds": [{ "type": "insecure" }], "server_features": ["xds_v3"] }
       ],
       "node": { "id": "client", "locality": {} }
     }
