@@ -1,13 +1,14 @@
 //! Translates the timeouts and retries of a gRPC service config into routes. A channel that uses
 //! xDS ignores its own service config, and derives one from the routes (gRFCs A31 and A44).
 //!
-//! A setting that routes cannot express is an error, so none is dropped silently.
+//! A setting that routes cannot express is an error, so none is dropped silently. Go ignores the
+//! case of field names, and its examples capitalise them.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::messages::{
@@ -38,32 +39,48 @@ pub(crate) struct ServiceConfigs(BTreeMap<Option<String>, ServiceConfig>);
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", expecting = "an object")]
 struct Document {
-    #[serde(default)]
+    #[serde(default, alias = "MethodConfig")]
     method_config: Vec<MethodConfig>,
+    #[serde(alias = "LoadBalancingConfig")]
+    load_balancing_config: Option<Vec<Value>>,
+    #[serde(alias = "LoadBalancingPolicy")]
+    load_balancing_policy: Option<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", expecting = "an object")]
 struct MethodConfig {
+    #[serde(alias = "Name")]
     name: Vec<MethodName>,
+    #[serde(alias = "Timeout")]
     timeout: Option<String>,
+    #[serde(alias = "RetryPolicy")]
     retry_policy: Option<Retries>,
+    #[serde(alias = "WaitForReady")]
+    wait_for_ready: Option<bool>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object")]
 struct MethodName {
+    #[serde(alias = "Service")]
     service: String,
+    #[serde(alias = "Method")]
     method: String,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", expecting = "an object")]
 struct Retries {
+    #[serde(alias = "MaxAttempts")]
     max_attempts: u16,
+    #[serde(alias = "InitialBackoff")]
     initial_backoff: String,
+    #[serde(alias = "MaxBackoff")]
     max_backoff: String,
+    #[serde(alias = "BackoffMultiplier")]
     backoff_multiplier: f64,
+    #[serde(alias = "RetryableStatusCodes")]
     retryable_status_codes: Vec<Value>,
 }
 
@@ -102,6 +119,10 @@ impl FromStr for ServiceConfig {
 
     fn from_str(json: &str) -> Result<ServiceConfig, String> {
         let document: Document = serde_json::from_str(json).map_err(|it| it.to_string())?;
+        if !document.is_round_robin() {
+            return Err("the xDS server supports only the load balancing policy `round_robin`".into());
+        }
+
         let mut routes = Vec::<Route>::new();
         for config in document.method_config {
             if config.name.is_empty() {
@@ -123,6 +144,18 @@ impl FromStr for ServiceConfig {
     }
 }
 
+impl Document {
+    /// gRPC uses the first policy of the list that it knows, and all libraries know round robin.
+    /// The list overrides the older field.
+    fn is_round_robin(&self) -> bool {
+        match (&self.load_balancing_config, &self.load_balancing_policy) {
+            (Some(policies), _) => policies.first() == Some(&json!({"round_robin": {}})),
+            (None, Some(policy)) => policy.eq_ignore_ascii_case("round_robin"),
+            (None, None) => true,
+        }
+    }
+}
+
 impl MethodName {
     fn route_match(&self) -> Result<RouteMatch, &'static str> {
         if self.service.contains('/') || self.method.contains('/') {
@@ -140,6 +173,10 @@ impl MethodName {
 
 impl MethodConfig {
     fn action(&self) -> Result<RouteAction, String> {
+        if self.wait_for_ready == Some(true) {
+            return Err("xDS cannot enable `waitForReady`; set it on the call instead".into());
+        }
+
         let timeout = self.timeout.as_ref().map(|it| duration("timeout", it));
         Ok(RouteAction {
             cluster: String::new(),
@@ -215,7 +252,9 @@ mod tests {
     #[test]
     fn a_setting_that_would_not_apply_is_refused() {
         for (valid, invalid, reason) in [
-            ("timeout", "waitForReady", "unknown field `waitForReady`"),
+            ("timeout", "hedgingPolicy", "unknown field `hedgingPolicy`"),
+            (r#""1.5s""#, r#""1.5s", "waitForReady": true"#, "on the call"),
+            (r#""1.5s""#, r#""1.5s", "Timeout": "3s""#, "duplicate field"),
             ("methodConfig", "retryThrottling", "unknown field"),
             ("[{}]", "[]", "selects all methods"),
             ("[{}]", "[{}, {}]", "appears twice"),
@@ -234,6 +273,33 @@ mod tests {
             let error = parsed.expect_err(invalid);
             assert!(error.contains(reason), "{error}");
         }
+    }
+
+    #[test]
+    fn only_round_robin_is_accepted() {
+        #[rustfmt::skip]
+        let table = [
+            (r#"{"loadBalancingPolicy": "ROUND_ROBIN"}"#, true),
+            (r#"{"loadBalancingPolicy": "pick_first"}"#, false),
+            (r#"{"loadBalancingConfig": [{"round_robin": {}}, {"pick_first": {}}]}"#, true),
+            (r#"{"loadBalancingConfig": [{"pick_first": {}}, {"round_robin": {}}]}"#, false),
+            (r#"{"loadBalancingConfig": [{"pick_first": {}}], "loadBalancingPolicy": "round_robin"}"#, false),
+            (r#"{"loadBalancingConfig": []}"#, false),
+        ];
+        for (json, is_accepted) in table {
+            assert_eq!(json.parse::<ServiceConfig>().is_ok(), is_accepted, "{json}");
+        }
+    }
+
+    #[test]
+    fn the_spelling_of_go_means_the_same() {
+        let go = r#"{"LoadBalancingConfig": [{"round_robin": {}}], "LoadBalancingPolicy": "round_robin",
+            "MethodConfig": [{"Name": [{"Service": "s", "Method": "m"}], "WaitForReady": false,
+            "Timeout": "1.5s", "RetryPolicy": {"MaxAttempts": 3, "InitialBackoff": ".1s",
+            "MaxBackoff": "1s", "BackoffMultiplier": 2.0, "RetryableStatusCodes": [14, 4]}}]}"#;
+        let usual = VALID.replace("[{}]", r#"[{"service": "s", "method": "m"}]"#);
+        let routes = |json: &str| format!("{:?}", json.parse::<ServiceConfig>().expect(json));
+        assert_eq!(routes(go), routes(&usual));
     }
 
     #[test]
