@@ -1,8 +1,12 @@
-"""grpcio obeys `--service-config`, has no limit of open calls, and fails over among the servers of `--advertise`."""
+"""grpcio obeys `--service-config`, has no limit of open calls, and starts with any server of `--advertise`.
+
+The server logs each likely mistake in the configs and the targets once.
+"""
 
 import asyncio
 import json
 import os
+import re
 from collections.abc import AsyncIterator
 from contextlib import ExitStack
 from typing import Any
@@ -62,11 +66,25 @@ async def check_calls(address: str) -> None:
     await server.stop(60)
 
 
+def check_warnings(xds: Xds) -> None:
+    for target in ("ordres", "services/ordres", "ordres;tag=a", "api;tag=a"):
+        with grpc.insecure_channel(f"xds:///{target}") as channel:
+            assert channel.unary_unary("/shop.Cart/Get").future(b"", timeout=60).code() == grpc.StatusCode.UNAVAILABLE
+    for message, services in [
+        ("a timeout in a service config is too short", ["services/edge", "services/reports"]),
+        ("a service config matches no registered service", ["services/edge", "services/later"]),
+        ("a caller's target matches no registered service", ["services/ordres"]),
+    ]:
+        assert re.findall(f'WARN {message}(?:.* service="(.*?)")?', xds.log()) == services, message
+
+
 def main(stack: ExitStack) -> None:
     endpoints, backend = f"--endpoints={stack.enter_context(Cluster()).endpoints[0]}", f"127.0.0.1:{free_port()}"
     for service in ("api", "reports"):
         assert keystead(endpoints, "put", f"services/{service}/{backend}", json.dumps({"Addr": backend}))
     configs = [printed("json"), "reports=" + json.dumps({"methodConfig": TIMEOUTS})]
+    for service, timeout in [("edge", "2s"), ("later", "2.1s")]:
+        configs.append(f"{service}=" + json.dumps({"methodConfig": [{"name": [{}], "timeout": timeout}]}))
     loaded = Xds(stack, endpoints, *(f"--service-config={it}" for it in configs))
     loading = Xds(stack, f"--endpoints=127.0.0.1:{free_port()}", f"--advertise=127.0.0.1,{loaded.address}")
     assert [it["server_uri"] for it in loading.bootstrap["xds_servers"]] == [loading.address, loaded.address]
@@ -74,6 +92,7 @@ def main(stack: ExitStack) -> None:
 
     os.environ["GRPC_XDS_BOOTSTRAP_CONFIG"] = json.dumps(loading.bootstrap)
     asyncio.run(asyncio.wait_for(check_calls(backend), 180))
+    check_warnings(loaded)
 
 
 if __name__ == "__main__":

@@ -60,6 +60,11 @@ impl Index {
         self.services.values()
     }
 
+    /// Whether it has any endpoint, healthy or not. The name is without the prefix.
+    pub(crate) fn has_service(&self, name: &str) -> bool {
+        self.services.contains_key(name)
+    }
+
     pub(crate) fn problems(&self) -> impl Iterator<Item = Problem> {
         self.services().flat_map(|it| self.problems_of(it))
     }

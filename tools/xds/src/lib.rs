@@ -24,6 +24,7 @@ mod server;
 mod service_config;
 mod session;
 mod transport;
+mod warnings;
 
 pub use error::Error;
 pub use server::{Options, Tls, XdsServer};

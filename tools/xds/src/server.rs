@@ -1,5 +1,6 @@
 //! An xDS server: its options, its sockets, and the one future that runs all its parts.
 
+use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
@@ -17,7 +18,7 @@ use crate::error::Error;
 use crate::index::Index;
 use crate::service_config::{ServiceConfig, ServiceConfigs};
 use crate::session::Shared;
-use crate::{monitoring, transport};
+use crate::{monitoring, transport, warnings};
 
 /// A server whose sockets are bound. It does not respond until `run` is called.
 pub struct XdsServer {
@@ -139,7 +140,9 @@ impl XdsServer {
     pub async fn run(self, client: &Client) -> Result<(), Error> {
         let (address, prefix) = (self.address, self.options.prefix);
         tracing::info!(%address, prefix, "serving xDS");
+        warnings::check_timeouts(&self.service_configs);
         let index = Arc::new(RwLock::new(Index::new(prefix.clone())));
+        let mut listing = index.read().listing.subscribe();
         let updater = CatalogUpdater::new(prefix.into_bytes(), index.clone());
         let lookups = Lookups::new(self.options.upstreams, index.clone());
         let shared = Arc::new(Shared {
@@ -159,11 +162,18 @@ impl XdsServer {
             })
             .await
         };
+        let check_services = async {
+            if listing.changed().await.is_ok() {
+                warnings::check_services(&shared.service_configs, &shared.index.read());
+            }
+            pending::<Infallible>().await
+        };
         tokio::select! {
             ended = updater.run(client) => ended.map_err(Error::Registry),
             never = lookups.run() => match never {},
             never = xds => match never {},
             never = http => match never {},
+            never = check_services => match never {},
         }
     }
 }

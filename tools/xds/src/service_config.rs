@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::time;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -99,6 +100,12 @@ impl ServiceConfigs {
         Ok(ServiceConfigs(by_service))
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Option<&str>, &ServiceConfig)> {
+        self.0
+            .iter()
+            .map(|(name, config)| (name.as_deref(), config))
+    }
+
     /// The routes that lead every call to `cluster`. The first that matches applies.
     pub(crate) fn routes(&self, cluster: &str) -> Vec<Route> {
         let own = self.0.get(&Some(without_tags(cluster).into()));
@@ -114,13 +121,25 @@ impl ServiceConfigs {
     }
 }
 
+impl ServiceConfig {
+    pub(crate) fn shortest_timeout(&self) -> Option<time::Duration> {
+        let timeouts = self.routes.iter().filter_map(|it| {
+            let timeout = it.route.max_stream_duration.as_ref()?.max_stream_duration;
+            Some(time::Duration::new(timeout.seconds, timeout.nanos))
+        });
+        timeouts.min()
+    }
+}
+
 impl FromStr for ServiceConfig {
     type Err = String;
 
     fn from_str(json: &str) -> Result<ServiceConfig, String> {
         let document: Document = serde_json::from_str(json).map_err(|it| it.to_string())?;
         if !document.is_round_robin() {
-            return Err("the xDS server supports only the load balancing policy `round_robin`".into());
+            return Err(
+                "the xDS server supports only the load balancing policy `round_robin`".into(),
+            );
         }
 
         let mut routes = Vec::<Route>::new();
@@ -253,7 +272,11 @@ mod tests {
     fn a_setting_that_would_not_apply_is_refused() {
         for (valid, invalid, reason) in [
             ("timeout", "hedgingPolicy", "unknown field `hedgingPolicy`"),
-            (r#""1.5s""#, r#""1.5s", "waitForReady": true"#, "on the call"),
+            (
+                r#""1.5s""#,
+                r#""1.5s", "waitForReady": true"#,
+                "on the call",
+            ),
             (r#""1.5s""#, r#""1.5s", "Timeout": "3s""#, "duplicate field"),
             ("methodConfig", "retryThrottling", "unknown field"),
             ("[{}]", "[]", "selects all methods"),

@@ -25,6 +25,7 @@ use crate::quota::Quotas;
 use crate::resources::{self, Kind};
 use crate::selection::{Selection, full_name};
 use crate::service_config::ServiceConfigs;
+use crate::warnings::UnknownTargets;
 
 /// The names of one kind in a stream. An Envoy may subscribe to every service of a large registry.
 const MAX_NAMES: usize = 20_000;
@@ -39,6 +40,7 @@ const WILDCARD: &str = "*";
 pub(crate) struct Shared {
     pub index: Arc<RwLock<Index>>,
     pub service_configs: ServiceConfigs,
+    pub unknown_targets: UnknownTargets,
     pub quotas: Quotas,
     pub responses: SharedCounter,
     pub rejections: SharedCounter,
@@ -182,6 +184,8 @@ impl Session {
             subscription.is_due = true;
             match Selection::parse(&index.prefix, name, &self.zone) {
                 Some(selection) if kind == Kind::Assignment => {
+                    let unknown = &self.shared.unknown_targets;
+                    unknown.check(&index, &selection, self.client);
                     index.subscribe(selection, &self.outbox)
                 }
                 None if kind != Kind::Listener && **name != *WILDCARD => {
