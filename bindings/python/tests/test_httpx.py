@@ -1,15 +1,19 @@
 """The transports for httpx: real backends for the wiring, and a mock transport for each kind of failure."""
 
+import asyncio
 import contextlib
 import http.server
+import itertools
 import json
 import ssl
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
+import httpcore
 import httpx
 import pytest
 import testbed
@@ -31,7 +35,8 @@ class Echo(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = f"{self.headers['Host']} {self.path} ".encode() + self.rfile.read(int(self.headers["Content-Length"]))
         self.send_response(200)
-        self.send_header("Content-Length", str(len(body)))
+        self.close_connection = self.path == "/truncated"
+        self.send_header("Content-Length", str(len(body) + self.close_connection))
         self.end_headers()
         self.wfile.write(body)
 
@@ -190,15 +195,113 @@ def test_timeouts_exclude_at_most_half_of_the_endpoints(
         assert len({resolver.pick().address for _ in range(8)}) == left
 
 
-def test_connections_to_more_than_twenty_endpoints_stay_open(
+@pytest.fixture
+def no_expiry(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, idle connections would expire."""
+    monkeypatch.setattr("keystead._httpx_pool.KEEPALIVE_SECS", 3600)
+
+
+@contextlib.contextmanager
+def calling_backends(face: Face, client: keystead.Client, count: int) -> Iterator[Post]:
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(service(client, *(stack.enter_context(backend()) for _ in range(count))))
+        yield stack.enter_context(calling(face, stack.enter_context(client.resolve("api"))))
+
+
+def socket_of(response: httpx.Response) -> Any:
+    return response.extensions["network_stream"].get_extra_info("socket")
+
+
+def is_open(socket: Any) -> bool:
+    return socket.fileno() >= 0
+
+
+@pytest.mark.usefixtures("no_expiry")
+def test_each_endpoint_keeps_its_connection_and_a_request_polls_no_other(
     face: Face, other: keystead.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # On a busy machine, idle connections would expire.
-    monkeypatch.setattr("keystead.httpx._LIMITS.keepalive_expiry", None)
-    with contextlib.ExitStack() as stack:
-        stack.enter_context(service(other, *(stack.enter_context(backend()) for _ in range(21))))
-        post = stack.enter_context(calling(face, stack.enter_context(other.resolve("api"))))
-        assert len({post().extensions["network_stream"] for _ in range(42)}) == 21
+    polled, has_expired = set(), httpcore.HTTP11Connection.has_expired
+    for kind in (httpcore.HTTP11Connection, httpcore.AsyncHTTP11Connection):
+        monkeypatch.setattr(kind, "has_expired", lambda connection: polled.add(connection) or has_expired(connection))
+    with calling_backends(face, other, 21) as post:
+        sockets = {socket_of(post()).fileno() for _ in range(21)}
+        for _ in range(21):
+            polled.clear()
+            sockets.remove(socket_of(last := post()).fileno())
+            assert len(polled) == 1
+        socket = socket_of(last)
+    until(lambda: not is_open(socket))
+
+
+@pytest.mark.usefixtures("no_expiry")
+def test_a_full_pool_keeps_the_connections_that_it_has(
+    face: Face, other: keystead.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("keystead._httpx_pool.MAX_IDLE", 2)
+    with calling_backends(face, other, 3) as post:
+        sockets = [socket_of(post()) for _ in range(7)]
+        assert [is_open(it) for it in sockets] == [True, True, False, True, True, False, True]
+
+
+@pytest.mark.usefixtures("no_expiry")
+def test_a_request_closes_the_expired_connections_of_other_endpoints(
+    face: Face, other: keystead.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Only this clock advances, so httpcore closes none.
+    clock = SimpleNamespace(monotonic=itertools.count(step=3600).__next__)
+    monkeypatch.setattr("keystead._httpx_pool.time", clock)
+    with calling_backends(face, other, 3) as post:
+        sockets = [socket_of(post()) for _ in range(3)]
+        assert [is_open(it) for it in sockets] == [False, False, True]
+
+
+def test_a_request_has_its_place_in_the_pool_until_it_fails_or_its_response_is_closed(
+    face: Face, other: keystead.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("keystead._httpx_pool.MAX_REQUESTS", 1)
+    is_sync = face.name == "sync"
+    client, transport = (httpx.Client, Transport) if is_sync else (httpx.AsyncClient, AsyncTransport)
+    with (
+        backend() as live,
+        service(other, f"127.0.0.1:{testbed.free_port()}", live) as resolver,
+        face.entered(client(transport=transport(resolver), timeout=httpx.Timeout(60, pool=0))) as http,
+    ):
+
+        def start(path: str) -> httpx.Response:
+            return face.do(http.send(http.build_request("POST", f"http://api/{path}"), stream=True))
+
+        for path in ("unread", "read", "truncated", "unread"):
+            response = start(path)
+            with pytest.raises(httpx.PoolTimeout):
+                start("waiting")
+            if path == "unread":
+                face.do(response.close() if is_sync else response.aclose())
+                continue
+            with pytest.raises(httpx.RemoteProtocolError) if path == "truncated" else contextlib.nullcontext():
+                face.do(response.read() if is_sync else response.aread())
+
+
+@pytest.mark.usefixtures("no_expiry")
+def test_a_cancelled_request_leaves_its_place_to_those_that_wait(
+    other: keystead.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def cancel_the_first(resolver: keystead.Resolver) -> None:
+        sending = asyncio.Event()
+
+        async def endless() -> Any:
+            sending.set()
+            yield await asyncio.Future()
+
+        async with httpx.AsyncClient(transport=AsyncTransport(resolver), timeout=60) as http:
+            first = asyncio.create_task(http.post("http://api/", content=endless(), headers={"Content-Length": "1"}))
+            await sending.wait()
+            others = asyncio.gather(*(http.post("http://api/") for _ in range(3)))
+            first.cancel()
+            assert len({it.extensions["network_stream"] for it in await others}) == 1
+
+    monkeypatch.setattr("keystead._httpx_pool.MAX_REQUESTS", 1)
+    with backend() as address, service(other, address) as resolver:
+        asyncio.run(cancel_the_first(resolver))
 
 
 def test_a_transport_can_pick_by_weight(face: Face, other: keystead.Client) -> None:
@@ -219,7 +322,8 @@ def test_an_error_says_why_there_is_no_endpoint(other: keystead.Client) -> None:
         Transport(other)
 
 
-def test_tls_verifies_the_host_of_the_url(face: Face, other: keystead.Client, tmp_path: Path) -> None:
+@pytest.mark.parametrize("option", ["verify", "transport"])
+def test_tls_verifies_the_host_of_the_url(face: Face, other: keystead.Client, tmp_path: Path, option: str) -> None:
     subprocess.run([KEYSTEAD, "init", tmp_path / "pki", "api"], check=True)
     served = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     served.load_cert_chain(tmp_path / "pki/m1/server.crt", tmp_path / "pki/m1/server.key")
@@ -228,8 +332,14 @@ def test_tls_verifies_the_host_of_the_url(face: Face, other: keystead.Client, tm
     with (
         backend(served) as address,
         service(other, address) as resolver,
-        calling(face, resolver, transport=network) as post,
+        calling(face, resolver, **{option: trusted if option == "verify" else network}) as post,
     ):
         with pytest.raises(httpx.ConnectError, match="not valid for 'another'"):
             post("https://another/")
         assert post("https://api/").text == "api / "
+        if option == "verify":
+            # The open connection was verified for another name.
+            with pytest.raises(httpx.ConnectError, match="not valid for 'another'"):
+                post("https://another/")
+        with pytest.raises(TypeError, match="does not apply"):
+            Transport(resolver, verify=trusted, transport=network)

@@ -7,12 +7,14 @@
 from __future__ import annotations
 
 import contextlib
+import ssl
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 import httpx
 
 from ._errors import Unavailable
+from ._httpx_pool import AsyncPool, Pool
 from ._native import dial_target
 from ._registry import AsyncResolver, Resolver
 
@@ -25,9 +27,6 @@ _NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout)
 _TIMED_OUT = (httpx.ReadTimeout, httpx.WriteTimeout)
 # Other errors, such as a full connection pool, are not the endpoint's fault.
 _BROKEN = (httpx.NetworkError, httpx.RemoteProtocolError)
-
-# httpx opens up to 100 connections, but keeps only 20. Round robin over more endpoints would reuse none.
-_LIMITS = httpx.Limits(max_connections=100, max_keepalive_connections=None)
 
 if TYPE_CHECKING:
     _Pick = Literal["round_robin", "random", "weighted"]
@@ -46,17 +45,23 @@ class Transport(httpx.BaseTransport):
     the endpoints. The request goes to another one only if connecting failed, so it is never sent twice. After 8
     endpoints, or all of them, the last error is raised.
 
-    `transport` makes the connections, and has the options for TLS, HTTP/2 and the pool. It is closed with this
-    transport, whereas the resolver stays open.
+    Connections to the endpoints stay open. `verify` configures their TLS, as for `httpx.Client`. For other options,
+    such as HTTP/2, pass instead a `transport` that makes the connections. It is closed with this transport, whereas
+    the resolver stays open.
     """
 
     def __init__(
-        self, resolver: Resolver, *, pick: _Pick = "round_robin", transport: httpx.BaseTransport | None = None
+        self,
+        resolver: Resolver,
+        *,
+        pick: _Pick = "round_robin",
+        verify: ssl.SSLContext | bool = True,
+        transport: httpx.BaseTransport | None = None,
     ) -> None:
-        _check_resolver(resolver)
+        _check_arguments(resolver, verify, transport)
         self._resolver = resolver
         self._pick: _Pick = pick
-        self._transport = transport or httpx.HTTPTransport(limits=_LIMITS)
+        self._transport = transport or Pool(verify)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         attempts = _Attempts(self._resolver, self._pick, request)
@@ -77,12 +82,13 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         resolver: AsyncResolver | Resolver,
         *,
         pick: _Pick = "round_robin",
+        verify: ssl.SSLContext | bool = True,
         transport: httpx.AsyncBaseTransport | None = None,
     ) -> None:
-        _check_resolver(resolver)
+        _check_arguments(resolver, verify, transport)
         self._resolver = resolver
         self._pick: _Pick = pick
-        self._transport = transport or httpx.AsyncHTTPTransport(limits=_LIMITS)
+        self._transport = transport or AsyncPool(verify)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         attempts = _Attempts(self._resolver, self._pick, request)
@@ -95,9 +101,11 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         await self._transport.aclose()
 
 
-def _check_resolver(resolver: object) -> None:
+def _check_arguments(resolver: object, verify: object, transport: object) -> None:
     if not isinstance(resolver, Resolver | AsyncResolver):
         raise TypeError(f"expected a resolver from `[await] client.resolve(...)`, not {type(resolver).__name__}")
+    if verify is not True and transport is not None:
+        raise TypeError("`verify` does not apply to a `transport`; pass it to that transport instead")
 
 
 class _Attempts:
