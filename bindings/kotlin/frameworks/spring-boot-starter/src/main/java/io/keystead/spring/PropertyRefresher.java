@@ -8,17 +8,8 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 import java.util.Set;
-import org.springframework.aop.framework.AopInfrastructureBean;
-import org.springframework.aop.framework.AopProxyUtils;
-import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
-import org.springframework.boot.context.properties.ConfigurationPropertiesBindingPostProcessor;
-import org.springframework.boot.context.properties.bind.BindMethod;
-import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
-import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
-import org.springframework.boot.context.properties.source.ConfigurationPropertyState;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.SmartLifecycle;
-import org.springframework.core.NestedExceptionUtils;
 
 /** Keeps the {@link StoredProperties} up to date, and the beans that are bound to them. */
 final class PropertyRefresher implements SmartLifecycle {
@@ -26,6 +17,7 @@ final class PropertyRefresher implements SmartLifecycle {
 
     private final KeysteadProperties settings;
     private final StoredProperties properties;
+    private final BeanRefresh beans;
     private final ConfigurableApplicationContext context;
 
     /** An unreachable cache would end. */
@@ -34,9 +26,10 @@ final class PropertyRefresher implements SmartLifecycle {
     /** Not the application's client, which may be a bean with another cluster or namespace than the properties came from. */
     private volatile Client client;
 
-    PropertyRefresher(KeysteadProperties settings, StoredProperties properties, ConfigurableApplicationContext context) {
+    PropertyRefresher(KeysteadProperties settings, StoredProperties properties, BeanRefresh beans, ConfigurableApplicationContext context) {
         this.settings = settings;
         this.properties = properties;
+        this.beans = beans;
         this.context = context;
     }
 
@@ -86,45 +79,7 @@ final class PropertyRefresher implements SmartLifecycle {
         if (stored.isEmpty()) return;
         var changed = Placeholders.withDependents(context.getEnvironment(), stored);
         LOG.log(Level.INFO, "Properties have changed in the store: " + changed);
-        for (var bean : ConfigurationPropertiesBean.getAll(context).values()) {
-            if (concerns(bean, changed)) rebind(bean);
-        }
+        beans.refresh(changed);
         context.publishEvent(new PropertiesChangedEvent(Collections.unmodifiableSet(changed)));
-    }
-
-    private static boolean concerns(ConfigurationPropertiesBean bean, Set<String> changed) {
-        var prefix = ConfigurationPropertyName.of(bean.getAnnotation().prefix());
-        return changed.stream().anyMatch(name -> prefix.isAncestorOf(ConfigurationPropertyName.adapt(name, '.')));
-    }
-
-    private void rebind(ConfigurationPropertiesBean bean) {
-        if (bean.asBindTarget().getBindMethod() == BindMethod.VALUE_OBJECT) {
-            LOG.log(Level.WARNING, "The bean " + bean.getName() + " has no setters, so it keeps its properties until a restart");
-            return;
-        }
-        // The proxy of a scoped bean has no state, and its target is a bean of its own.
-        if (bean.getInstance() instanceof AopInfrastructureBean) return;
-        var binder = context.getBean(ConfigurationPropertiesBindingPostProcessor.class);
-        try {
-            var prefix = ConfigurationPropertyName.of(bean.getAnnotation().prefix());
-            var copy = new WorkingCopy(withoutProxies(bean.getInstance()), prefix, this::hasPropertiesBelow);
-            binder.postProcessBeforeInitialization(copy.get(), bean.getName());
-            copy.publish();
-        } catch (RuntimeException failure) {
-            var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
-            LOG.log(Level.ERROR, "The bean " + bean.getName() + " refuses the properties in the store: " + cause, failure);
-        }
-    }
-
-    private boolean hasPropertiesBelow(ConfigurationPropertyName name) {
-        for (var source : ConfigurationPropertySources.get(context.getEnvironment())) {
-            if (source.containsDescendantOf(name) == ConfigurationPropertyState.PRESENT) return true;
-        }
-        return false;
-    }
-
-    private static Object withoutProxies(Object bean) {
-        var target = AopProxyUtils.getSingletonTarget(bean);
-        return target == null ? bean : withoutProxies(target);
     }
 }

@@ -30,7 +30,8 @@ final class StoredPropertiesLoader implements ApplicationContextInitializer<Conf
             locations.forEach(location -> location.replace(read(client, location, waits)));
         }
         var properties = new StoredProperties(locations, context.getEnvironment().getPropertySources());
-        context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", new PropertyRefresher(settings, properties, context));
+        var refresher = new PropertyRefresher(settings, properties, new BeanRefresh(context), context);
+        context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", refresher);
     }
 
     /** In the order in which they override each other. One that is listed twice keeps its first place. */
