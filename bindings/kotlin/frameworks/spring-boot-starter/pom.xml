@@ -91,6 +91,13 @@
     </dependency>
     <dependency>
       <groupId>org.springframework.cloud</groupId>
+      <artifactId>spring-cloud-context</artifactId>
+      <version>${spring-cloud.version}</version>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.cloud</groupId>
       <artifactId>spring-cloud-loadbalancer</artifactId>
       <version>${spring-cloud.version}</version>
       <optional>true</optional>
@@ -141,6 +148,7 @@
           <classpathDependencyExcludes>
             <exclude>org.springframework.boot:spring-boot-health</exclude>
             <exclude>org.springframework.cloud:spring-cloud-commons</exclude>
+            <exclude>org.springframework.cloud:spring-cloud-context</exclude>
             <exclude>org.springframework.cloud:spring-cloud-loadbalancer</exclude>
             <exclude>io.projectreactor:reactor-core</exclude>
           </classpathDependencyExcludes>

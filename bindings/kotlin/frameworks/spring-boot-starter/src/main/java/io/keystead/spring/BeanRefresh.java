@@ -4,6 +4,7 @@ import java.lang.System.Logger.Level;
 import java.util.Set;
 import org.springframework.aop.framework.AopInfrastructureBean;
 import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBindingPostProcessor;
 import org.springframework.boot.context.properties.bind.BindMethod;
@@ -23,10 +24,27 @@ class BeanRefresh {
         this.context = context;
     }
 
+    /** Runs once the environment has the stored properties, before any bean exists. */
+    void start() {}
+
     void refresh(Set<String> changed) {
-        for (var bean : ConfigurationPropertiesBean.getAll(context).values()) {
-            if (concerns(bean, changed)) rebind(bean);
+        var factory = context.getBeanFactory();
+        for (var name : factory.getBeanNamesForAnnotation(ConfigurationProperties.class)) {
+            // A lazy or scoped bean is bound when it is created, and the proxy of a scoped bean has no state.
+            var instance = factory.getSingleton(name);
+            if (instance == null || instance instanceof AopInfrastructureBean) continue;
+            var bean = ConfigurationPropertiesBean.get(context, instance, name);
+            if (bean != null && concerns(bean, changed) && isRefreshable(bean)) rebind(bean);
         }
+    }
+
+    boolean isRefreshable(ConfigurationPropertiesBean bean) {
+        return true;
+    }
+
+    /** Gives {@code live} the values of its bound and validated copy. */
+    void assign(String name, Object live, WorkingCopy copy) throws Exception {
+        copy.publish();
     }
 
     private static boolean concerns(ConfigurationPropertiesBean bean, Set<String> changed) {
@@ -39,15 +57,14 @@ class BeanRefresh {
             LOG.log(Level.WARNING, "The bean " + bean.getName() + " has no setters, so it keeps its properties until a restart");
             return;
         }
-        // The proxy of a scoped bean has no state, and its target is a bean of its own.
-        if (bean.getInstance() instanceof AopInfrastructureBean) return;
         var binder = context.getBean(ConfigurationPropertiesBindingPostProcessor.class);
         try {
             var prefix = ConfigurationPropertyName.of(bean.getAnnotation().prefix());
-            var copy = new WorkingCopy(withoutProxies(bean.getInstance()), prefix, this::hasPropertiesBelow);
+            var live = withoutProxies(bean.getInstance());
+            var copy = new WorkingCopy(live, prefix, this::hasPropertiesBelow);
             binder.postProcessBeforeInitialization(copy.get(), bean.getName());
-            copy.publish();
-        } catch (RuntimeException failure) {
+            assign(bean.getName(), live, copy);
+        } catch (Exception failure) {
             var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
             LOG.log(Level.ERROR, "The bean " + bean.getName() + " refuses the properties in the store: " + cause, failure);
         }

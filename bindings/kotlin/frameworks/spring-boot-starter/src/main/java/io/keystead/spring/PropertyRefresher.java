@@ -77,9 +77,9 @@ final class PropertyRefresher implements SmartLifecycle {
             return;
         }
         if (stored.isEmpty()) return;
-        var changed = Placeholders.withDependents(context.getEnvironment(), stored);
+        var changed = Collections.unmodifiableSet(Placeholders.withDependents(context.getEnvironment(), stored));
         LOG.log(Level.INFO, "Properties have changed in the store: " + changed);
         beans.refresh(changed);
-        context.publishEvent(new PropertiesChangedEvent(Collections.unmodifiableSet(changed)));
+        context.publishEvent(new PropertiesChangedEvent(changed));
     }
 }

@@ -30,8 +30,9 @@ final class StoredPropertiesLoader implements ApplicationContextInitializer<Conf
             locations.forEach(location -> location.replace(read(client, location, waits)));
         }
         var properties = new StoredProperties(locations, context.getEnvironment().getPropertySources());
-        var refresher = new PropertyRefresher(settings, properties, new BeanRefresh(context), context);
-        context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", refresher);
+        var beans = SpringCloud.refreshes(context.getEnvironment()) ? new CloudRefresh(context) : new BeanRefresh(context);
+        beans.start();
+        context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", new PropertyRefresher(settings, properties, beans, context));
     }
 
     /** In the order in which they override each other. One that is listed twice keeps its first place. */
