@@ -1,9 +1,10 @@
 package io.keystead.spring;
 
+import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
 
-/** Recognises Spring Cloud's refresh without loading its classes, which an application need not have. */
+/** Recognises Spring Cloud's refresh and its contexts without loading its classes, which an application need not have. */
 final class SpringCloud {
     private static final boolean IS_PRESENT =
             ClassUtils.isPresent("org.springframework.cloud.context.refresh.ContextRefresher", SpringCloud.class.getClassLoader());
@@ -12,5 +13,17 @@ final class SpringCloud {
 
     static boolean refreshes(Environment environment) {
         return IS_PRESENT && !"false".equalsIgnoreCase(environment.getProperty("spring.cloud.refresh.enabled"));
+    }
+
+    /**
+     * With the bootstrap phase, a refresh starts a temporary application, and copies its property sources over those of the running one.
+     * This holds for both contexts of that application.
+     */
+    static boolean isTemporary(ConfigurableEnvironment environment) {
+        return environment.getPropertySources().contains("refreshArgs");
+    }
+
+    static boolean isBootstrap(ConfigurableEnvironment environment) {
+        return environment.getPropertySources().contains("bootstrap");
     }
 }

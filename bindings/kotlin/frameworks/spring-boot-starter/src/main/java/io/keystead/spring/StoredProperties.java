@@ -35,9 +35,13 @@ final class StoredProperties {
         } else {
             sources.addFirst(ANCHOR);
         }
-        // A child context inherits the sources of its parent, which follow the parent's locations.
-        sources.stream().filter(Document.class::isInstance).forEach(inherited -> sources.remove(inherited.getName()));
+        removeInherited(sources);
         addMissingSources();
+    }
+
+    /** A child context inherits the sources of its parent, which follow the parent's locations. */
+    static void removeInherited(MutablePropertySources sources) {
+        sources.stream().filter(Document.class::isInstance).forEach(inherited -> sources.remove(inherited.getName()));
     }
 
     List<StoredLocation> locations() {

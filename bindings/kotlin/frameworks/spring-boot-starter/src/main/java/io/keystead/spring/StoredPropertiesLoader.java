@@ -10,6 +10,7 @@ import java.util.List;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.context.ApplicationContextInitializer;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.env.ConfigurableEnvironment;
 
 /**
  * Adds the {@link StoredProperties} to the environment before any bean exists. An import in {@code spring.config.import} would run too
@@ -20,19 +21,43 @@ final class StoredPropertiesLoader implements ApplicationContextInitializer<Conf
 
     @Override
     public void initialize(ConfigurableApplicationContext context) {
-        if (!KeysteadEnabled.in(context.getEnvironment())) return;
-        var settings = Binder.get(context.getEnvironment()).bindOrCreate(KeysteadProperties.PREFIX, KeysteadProperties.class);
+        var environment = context.getEnvironment();
+        boolean isTemporary = SpringCloud.isTemporary(environment);
+        if (isTemporary && !SpringCloud.isBootstrap(environment)) {
+            // The running application's sources are current. Sources from here would replace them, and never change.
+            StoredProperties.removeInherited(environment.getPropertySources());
+            return;
+        }
+        if (!KeysteadEnabled.in(environment)) return;
+        var settings = Binder.get(environment).bindOrCreate(KeysteadProperties.PREFIX, KeysteadProperties.class);
         var locations = locations(settings, context);
         if (locations.isEmpty()) return;
-
-        boolean waits = KeysteadProperties.startsOffline(context.getEnvironment());
-        try (var client = settings.connect(context.getEnvironment())) {
-            locations.forEach(location -> location.replace(read(client, location, waits)));
+        if (isTemporary) {
+            loadForRefresh(settings, locations, environment);
+            return;
         }
-        var properties = new StoredProperties(locations, context.getEnvironment().getPropertySources());
-        var beans = SpringCloud.refreshes(context.getEnvironment()) ? new CloudRefresh(context) : new BeanRefresh(context);
+
+        var properties = load(settings, locations, environment, KeysteadProperties.startsOffline(environment));
+        var beans = SpringCloud.refreshes(environment) ? new CloudRefresh(context) : new BeanRefresh(context);
         beans.start();
         context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", new PropertyRefresher(settings, properties, beans, context));
+    }
+
+    /** The bootstrap context's other sources, such as Vault, may have settings in the store. Most have none, so a failure is not fatal. */
+    private static void loadForRefresh(KeysteadProperties settings, List<StoredLocation> locations, ConfigurableEnvironment environment) {
+        try {
+            load(settings, locations, environment, false);
+        } catch (IllegalStateException | KeysteadException failure) {
+            LOG.log(Level.WARNING, failure.getMessage() + "; the bootstrap phase of this refresh runs without the stored properties");
+        }
+    }
+
+    private static StoredProperties load(
+            KeysteadProperties settings, List<StoredLocation> locations, ConfigurableEnvironment environment, boolean waits) {
+        try (var client = settings.connect(environment)) {
+            locations.forEach(location -> location.replace(read(client, location, waits)));
+        }
+        return new StoredProperties(locations, environment.getPropertySources());
     }
 
     /** In the order in which they override each other. One that is listed twice keeps its first place. */
