@@ -77,6 +77,7 @@ final class PropertyRefresher implements SmartLifecycle {
             return;
         }
         if (stored.isEmpty()) return;
+        EarlySettings.warn(location, stored::contains, context.getEnvironment());
         var changed = Collections.unmodifiableSet(Placeholders.withDependents(context.getEnvironment(), stored));
         LOG.log(Level.INFO, "Properties have changed in the store: " + changed);
         beans.refresh(changed);

@@ -5,7 +5,6 @@ import io.keystead.Change;
 import io.keystead.KeyValue;
 import io.keystead.Keys;
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -25,13 +24,8 @@ import org.yaml.snakeyaml.error.MarkedYAMLException;
 
 /** A key whose value is a configuration file. Spring's loader for its extension parses it, and only the active documents count. */
 final class StoredFile implements StoredLocation {
-    private static final System.Logger LOG = System.getLogger("io.keystead.spring");
     private static final String ON_PROFILE = "spring.config.activate.on-profile";
     private static final String ON_PLATFORM = "spring.config.activate.on-cloud-platform";
-
-    /** Spring Boot evaluates these before the store is read. */
-    private static final List<String> IGNORED =
-            List.of("spring.config.import", "spring.profiles.active", "spring.profiles.include", "spring.profiles.default");
 
     private final String key;
     private final Environment environment;
@@ -96,11 +90,7 @@ final class StoredFile implements StoredLocation {
         for (var document : loader.load(key, resource(value))) {
             // Spring Boot refuses this former syntax too. Ignoring it would apply the document in every profile.
             if (has(document, "spring.profiles")) throw new IllegalArgumentException("replace spring.profiles with " + ON_PROFILE);
-            if (!isActive(document)) continue;
-            for (var name : IGNORED) {
-                if (has(document, name)) LOG.log(Level.WARNING, name + " has no effect in \"" + key + "\"; set it in the application");
-            }
-            active.add((EnumerablePropertySource<?>) document);
+            if (isActive(document)) active.add((EnumerablePropertySource<?>) document);
         }
         return active;
     }

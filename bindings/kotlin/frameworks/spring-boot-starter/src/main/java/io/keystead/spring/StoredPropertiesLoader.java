@@ -38,6 +38,7 @@ final class StoredPropertiesLoader implements ApplicationContextInitializer<Conf
         }
 
         var properties = load(settings, locations, environment, KeysteadProperties.startsOffline(environment));
+        locations.forEach(location -> EarlySettings.warn(location, name -> true, environment));
         var beans = SpringCloud.refreshes(environment) ? new CloudRefresh(context) : new BeanRefresh(context);
         beans.start();
         context.getBeanFactory().registerSingleton("keysteadPropertyRefresher", new PropertyRefresher(settings, properties, beans, context));

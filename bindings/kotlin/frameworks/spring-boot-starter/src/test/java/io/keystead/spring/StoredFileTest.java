@@ -1,5 +1,6 @@
 package io.keystead.spring;
 
+import static java.util.stream.Collectors.joining;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -16,12 +17,15 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.slf4j.LoggerFactory;
+import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
+import org.springframework.context.ApplicationListener;
 
 /** Properties from keys that hold whole files. */
 @ExtendWith(KeysteadExtension.class)
@@ -47,7 +51,7 @@ class StoredFileTest {
                 "spring.config.activate.on-profile: a & b | c", "Malformed",
                 "a: &a {b: *a}", "shop.yml");
         client.put("shop.yml", "shop.most-items: 2");
-        try (var application = Applications.of(server, FILES + "shop.yml").sources(Shop.class).run(); var log = new ErrorLog()) {
+        try (var application = Applications.of(server, FILES + "shop.yml").sources(Shop.class).run(); var log = new Log(Level.ERROR)) {
             for (var edit : edits.entrySet()) {
                 client.put("shop.yml", "shop.most-items: 3\n" + edit.getKey());
                 var error = log.messages.take();
@@ -63,6 +67,35 @@ class StoredFileTest {
     }
 
     @Test
+    void a_setting_that_spring_boot_has_read_already_causes_a_warning(Server server, Client client) throws Exception {
+        client.put("shop.yml", """
+                logging: {level.shop: debug, file.name: shop.log}
+                spring.profiles: {group.prod: [db, mail], include: extra}
+                spring.main.lazyInitialization: true
+                spring.config.import: other.yml
+                spring.application.name: shop
+                logging-service.url: unrelated
+                ---
+                spring.config.activate.on-profile: inactive
+                logging.config: unused.xml
+                """);
+        // Spring Boot resets the logging system before it runs the initializers.
+        var log = new CompletableFuture<Log>();
+        ApplicationListener<?> listen = event -> {
+            if (event instanceof ApplicationEnvironmentPreparedEvent) log.complete(new Log(Level.WARN));
+        };
+        var builder = Applications.of(server, FILES + "shop.yml", "keystead.config.prefixes=keys").sources(Shop.class).listeners(listen);
+        try (var application = builder.run(); var warnings = log.get()) {
+            client.put("keys/logging/level/root", "debug");
+            application.getBean(Shop.class).changes.take();
+            assertEquals(
+                    "logging.level.shop logging.file.name spring.profiles.group.prod spring.profiles.include "
+                            + "spring.main.lazyInitialization spring.config.import logging.level.root",
+                    warnings.messages.stream().map(message -> message.split(" has no effect")[0]).collect(joining(" ")));
+        }
+    }
+
+    @Test
     void an_application_does_not_start_without_a_valid_file(Server server, Client client) {
         client.put("broken.yml", "a: b: c");
         Map.of("broken.yml", "line 1", "missing.yml", "does not exist", "shop.toml", ".properties").forEach((key, cause) -> {
@@ -71,13 +104,13 @@ class StoredFileTest {
         });
     }
 
-    private static final class ErrorLog extends AppenderBase<ILoggingEvent> implements AutoCloseable {
+    private static final class Log extends AppenderBase<ILoggingEvent> implements AutoCloseable {
         final BlockingQueue<String> messages = new LinkedBlockingQueue<>();
         private final Logger logger = (Logger) LoggerFactory.getLogger("io.keystead.spring");
 
-        ErrorLog() {
+        Log(Level level) {
             start();
-            logger.setLevel(Level.ERROR);
+            logger.setLevel(level);
             logger.addAppender(this);
         }
 
