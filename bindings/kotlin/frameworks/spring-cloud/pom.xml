@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Tests the installed starter with Spring Cloud's load balancer, Feign and gateway. ../../check runs it. -->
+<!-- Tests the installed starter with Spring Cloud's refresh, load balancer, Feign and gateway. ../../check runs it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 https://maven.apache.org/xsd/maven-4.0.0.xsd">
   <modelVersion>4.0.0</modelVersion>
@@ -90,4 +90,18 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- Runs only the control, with the agent in KEYSTEAD_CONSUL and the ports from KEYSTEAD_FREE_PORT. -->
+    <profile>
+      <id>consul</id>
+      <properties><test>ConsulControl</test></properties>
+      <dependencies>
+        <dependency>
+          <groupId>org.springframework.cloud</groupId>
+          <artifactId>spring-cloud-starter-consul-config</artifactId>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>
