@@ -19,16 +19,9 @@ from threading import Thread
 
 import grpc
 from google.protobuf.wrappers_pb2 import StringValue
-from processes import KEYSTEAD, Xds, keystead, printed, spawn
+from processes import CALLERS, GRPC_CALLERS, KEYSTEAD, Xds, keystead, printed, spawn
 from testbed import Relay, free_port, until
 
-CALLERS = Path(__file__).resolve().parent / "callers"
-COMMANDS = {
-    "grpcio": [sys.executable, "-B", f"{CALLERS}/caller.py"],
-    "node": ["node", f"{CALLERS}/caller.js"],
-    "go": ["go-caller"],
-    "java": ["java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djavax.net.ssl.trustStore=ca.jks", "Caller"],
-}
 CANARY = "xds:///services/api;tag=canary"
 TARGETS = ["xds:///api", "xds:///orders", CANARY]
 # gRPC, gRPC over TLS, and HTTP.
@@ -106,7 +99,7 @@ class Callers:
                 targets = ["web", "orders"]
                 command = [sys.executable, "-B", f"{CALLERS}/through_envoy.py", start_envoy(stack, xds, profile)]
             else:
-                targets, command = TARGETS, [*COMMANDS[library], *TARGETS]
+                targets, command = TARGETS, [*GRPC_CALLERS[library], *TARGETS]
             self.results |= {(library, target): [] for target in targets}
             process = spawn(stack, *command, cwd=profile, env=environment, stdout=subprocess.PIPE)
             Thread(target=self._collect, args=[library, process.stdout], daemon=True).start()

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import sys
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -13,6 +14,13 @@ from testbed import free_port
 
 KEYSTEAD = os.environ["KEYSTEAD_BIN"]
 REPOSITORY = Path(__file__).resolve().parents[2]
+CALLERS = Path(__file__).resolve().parent / "callers"
+GRPC_CALLERS = {
+    "grpcio": [sys.executable, "-B", f"{CALLERS}/caller.py"],
+    "node": ["node", f"{CALLERS}/caller.js"],
+    "go": ["go-caller"],
+    "java": ["java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djavax.net.ssl.trustStore=ca.jks", "Caller"],
+}
 
 
 def printed(language: str) -> str:
@@ -32,8 +40,9 @@ def spawn(stack: ExitStack, *command: str | Path, **options: Any) -> subprocess.
 
 
 class Xds:
-    def __init__(self, stack: ExitStack, *options: str) -> None:
-        self.address, self._http, unused = (f"127.0.0.1:{free_port()}" for _ in range(3))
+    def __init__(self, stack: ExitStack, *options: str, address: str | None = None) -> None:
+        self.address = address or f"127.0.0.1:{free_port()}"
+        self._http, unused = (f"127.0.0.1:{free_port()}" for _ in range(2))
         self._options = [*options, f"--listen={self.address}", f"--http={self._http}", f"--upstream={unused}"]
         self._stack, self._log = stack, stack.enter_context(TemporaryFile("a+"))  # noqa: SIM115
         stack.callback(lambda: print(self.log()))
@@ -43,6 +52,10 @@ class Xds:
         self._process.terminate()
         assert self._process.wait(60) == 0
         self._start()
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
 
     def get(self, path: str) -> str:
         with urlopen(f"http://{self._http}{path}", timeout=60) as response:

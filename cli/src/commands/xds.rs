@@ -26,7 +26,8 @@ pub struct Xds {
     /// The IP address and port for xDS
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8602")]
     listen: SocketAddr,
-    /// The address in the bootstrap configuration. Clients try several in their order
+    /// The address in the bootstrap configuration. For failover, use one name that resolves to all
+    /// servers: a list helps only clients that start during an outage
     /// [default: that of --listen, or this host's name]
     #[arg(long, value_name = "HOST[:PORT]", value_parser = advertised, value_delimiter = ',')]
     advertise: Vec<Location>,

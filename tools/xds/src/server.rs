@@ -37,8 +37,9 @@ pub struct Options {
     pub prefix: String,
     /// The address for xDS. With port 0 the system chooses one.
     pub listen: SocketAddr,
-    /// The servers in the bootstrap, in the order in which clients try them. A missing port is this
-    /// server's. If it is empty, the bootstrap has the address `listen`, or the name of this host.
+    /// The servers in the bootstrap, in the order in which a starting client tries them. A missing
+    /// port is this server's. If it is empty, the bootstrap has the address `listen`, or the name
+    /// of this host.
     pub advertise: Vec<Location>,
     /// Timeouts and retries, each for one service or, with `None`, for all others.
     pub service_configs: Vec<(Option<String>, ServiceConfig)>,
