@@ -36,7 +36,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::error::{Error, Kind};
 use cluster::{Cluster, Faults};
-use replay::with_seed;
+use replay::{with_seed, with_seeds};
 
 /// How long a run injects faults and starts calls.
 const RUN: Duration = Duration::from_secs(120);

@@ -62,7 +62,7 @@ impl Lookups {
         let lookup = async move {
             #[cfg(all(test, unix))]
             if let Some(network) = crate::channel::transport::in_memory::network() {
-                return network.look_up().await;
+                return network.look_up(&name).await;
             }
             match spawn_blocking(move || look_up_host(&name, port)).await? {
                 Err(error) if is_unknown_name(&error) => {

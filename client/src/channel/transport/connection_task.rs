@@ -7,10 +7,10 @@ use std::task::Poll;
 
 use super::activity::Activity;
 use super::keepalive::Keepalive;
+use super::send_queue::SendQueue;
 use super::socket::SingleWrites;
 use crate::channel::task::Task;
 use crate::mutex::Mutex;
-use crate::platform::Descriptor;
 use crate::telemetry::{self, ConnectionEvent, Sink};
 
 pub(super) type Http2 = h2::client::Connection<SingleWrites, bytes::Bytes>;
@@ -28,10 +28,10 @@ pub(super) struct ConnectionTask {
 
 impl ConnectionTask {
     /// Ends when the connection fails, or when it is unused and has no open streams.
-    pub(super) async fn run(mut self, tcp: Option<Descriptor>) {
+    pub(super) async fn run(mut self, queue: SendQueue) {
         let pings = self.http2.ping_pong().expect("nothing else pings");
         let keepalive = *self.keepalive.lock();
-        let (mut gone, mut yields) = (pin!(keepalive.run(&self.activity, pings, tcp)), false);
+        let (mut gone, mut yields) = (pin!(keepalive.run(&self.activity, pings, queue)), false);
         let end = poll_fn(|context| {
             // Other tasks may have requests to send as well. After one yield, all leave in one write.
             yields = !yields && self.activity.state.lock().unary_calls > 1;

@@ -18,6 +18,7 @@ use super::cluster_check::ClusterCheck;
 use super::connection::Connection;
 use super::connection_task::{ConnectionTask, Http2};
 use super::keepalive::{Keepalive, observe};
+use super::send_queue::SendQueue;
 use super::socket::SingleWrites;
 use super::tls::{Encryption, Validity};
 use crate::channel::endpoint::address::{Address, Target};
@@ -25,7 +26,7 @@ use crate::channel::policy::Id;
 use crate::channel::task::Task;
 use crate::error::Result;
 use crate::mutex::Mutex;
-use crate::platform::{self, Descriptor, public::RegisteredDescriptor};
+use crate::platform::{self, public::RegisteredDescriptor};
 use crate::settings::Settings;
 use crate::telemetry::{self, ConnectionEvent, Sink};
 
@@ -75,7 +76,7 @@ impl Dialler {
         address: &Address,
         accepted: impl FnOnce(),
     ) -> io::Result<Arc<Connection>> {
-        let (socket, tcp, certificate) = open_socket(address, &self.encryption, accepted).await?;
+        let (socket, queue, certificate) = open_socket(address, &self.encryption, accepted).await?;
         let activity = Arc::<Activity>::default();
         let (requests, http2) = handshake(socket, &activity).await?;
 
@@ -102,7 +103,7 @@ impl Dialler {
             activity,
             write_holds: watch::Sender::new(()),
             requests,
-            task: tokio::spawn(task.run(tcp)).abort_handle(),
+            task: tokio::spawn(task.run(queue)).abort_handle(),
             user_agent: self.user_agent.clone(),
         };
         self.cluster_check.admit(&connection).await?;
@@ -130,17 +131,17 @@ impl Dialler {
 }
 
 /// Connects a socket, calls `accepted`, and encrypts the socket if the endpoint says so. Also
-/// returns its descriptor if it uses TCP, and the client certificate if it has one.
+/// returns its send queue, and the client certificate if it has one.
 pub(super) async fn open_socket(
     address: &Address,
     encryption: &Encryption,
     accepted: impl FnOnce(),
-) -> io::Result<(SingleWrites, Option<Descriptor>, Option<Validity>)> {
+) -> io::Result<(SingleWrites, SendQueue, Option<Validity>)> {
     #[cfg(all(test, unix))]
     if let Some((network, resolved)) = super::in_memory::network().zip(address.resolved) {
-        let socket = network.connect(address.name(), resolved).await?;
+        let (socket, queue) = network.connect(address.name(), resolved).await?;
         accepted();
-        return Ok((SingleWrites::new(socket), None, None));
+        return Ok((SingleWrites::new(socket), queue, None));
     }
     match &address.target {
         Target::Unix(path) => {
@@ -149,7 +150,7 @@ pub(super) async fn open_socket(
             let registered = Some(RegisteredDescriptor::new(&socket));
             let mut socket = SingleWrites::new(socket);
             socket.registered = registered;
-            Ok((socket, None, None))
+            Ok((socket, SendQueue::Unknown, None))
         }
         Target::Tcp(host, port) => {
             let socket = match address.resolved {
@@ -166,7 +167,7 @@ pub(super) async fn open_socket(
             }
             // Only after the handshake, because a failed one closes the socket.
             socket.registered = Some(RegisteredDescriptor::new(&descriptor));
-            Ok((socket, Some(descriptor), certificate))
+            Ok((socket, SendQueue::Tcp(descriptor), certificate))
         }
     }
 }

@@ -8,11 +8,15 @@ use std::sync::Arc;
 
 use tokio::io::DuplexStream;
 
+pub(crate) use super::send_queue::SendQueue;
 use crate::channel::Boxed;
+
+/// The client's end of a connection.
+pub(crate) type Socket = (DuplexStream, SendQueue);
 
 /// What a client uses instead of DNS and sockets.
 pub(crate) trait Network: Send + Sync {
-    fn look_up(&self) -> Boxed<'_, io::Result<Vec<SocketAddr>>> {
+    fn look_up<'a>(&'a self, _host: &'a str) -> Boxed<'a, io::Result<Vec<SocketAddr>>> {
         Box::pin(async { Ok(vec![SocketAddr::from(([192, 0, 2, 1], 0))]) })
     }
 
@@ -20,17 +24,13 @@ pub(crate) trait Network: Send + Sync {
         &'a self,
         endpoint: &'a str,
         address: SocketAddr,
-    ) -> Boxed<'a, io::Result<DuplexStream>>;
+    ) -> Boxed<'a, io::Result<Socket>>;
 }
 
 /// A network that connects to an endpoint at once.
 impl<F: Fn(&str) -> io::Result<DuplexStream> + Send + Sync> Network for F {
-    fn connect<'a>(
-        &'a self,
-        endpoint: &'a str,
-        _: SocketAddr,
-    ) -> Boxed<'a, io::Result<DuplexStream>> {
-        Box::pin(async move { self(endpoint) })
+    fn connect<'a>(&'a self, endpoint: &'a str, _: SocketAddr) -> Boxed<'a, io::Result<Socket>> {
+        Box::pin(async move { Ok((self(endpoint)?, SendQueue::Unknown)) })
     }
 }
 

@@ -15,8 +15,8 @@ use h2::{Ping, PingPong};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::activity::{Activity, ConnectionState};
+use super::send_queue::SendQueue;
 use super::upload::Upload;
-use crate::platform::{Descriptor, unacknowledged_bytes};
 
 /// How often a connection in use is checked.
 const TICK: Duration = Duration::from_millis(250);
@@ -37,7 +37,7 @@ pub(super) struct Keepalive {
 impl Keepalive {
     /// Returns when the server is considered gone. It must be polled after each poll of the
     /// connection, because no change of `activity` wakes it.
-    pub(super) async fn run(self, activity: &Activity, mut h2: PingPong, tcp: Option<Descriptor>) {
+    pub(super) async fn run(self, activity: &Activity, mut h2: PingPong, queue: SendQueue) {
         let (mut liveness, mut next) = (Liveness::new(self, Instant::now()), Next::Rest);
         let mut upload = Upload::default();
         loop {
@@ -61,7 +61,7 @@ impl Keepalive {
 
             let pong = poll_fn(|context| Poll::Ready(h2.poll_pong(context))).await;
             let mut state = activity.state.lock();
-            if upload.has_advanced(state.sent_bytes, || unacknowledged_bytes(tcp?)) {
+            if upload.has_advanced(state.sent_bytes, || queue.length_bytes()) {
                 state.uploaded = Some(Instant::now());
             }
             next = liveness.check(Instant::now(), *state, pong.is_ready());

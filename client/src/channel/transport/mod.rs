@@ -11,6 +11,7 @@ pub(crate) mod http1;
 pub(crate) mod in_memory;
 mod keepalive;
 pub(super) mod progress;
+mod send_queue;
 mod socket;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;

@@ -1,4 +1,4 @@
-//! A model of two sites with three members each, and of what stands between them and their clients.
+//! A model of one or two sites, and of what stands between their members and their clients.
 //! All members share one store, so it models who serves a call, and not replication.
 
 use std::collections::HashMap;
@@ -7,27 +7,89 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tonic::Code;
 
 use super::SITE_SIZE;
 use super::costs::Costs;
+use super::wire::Wire;
 use crate::connection_status::Counters;
 use crate::simulation::server::Shared;
 use crate::simulation::store::{Refusal, Store};
-use crate::{Client, ConnectOptions, Credentials};
+use crate::{Client, ClientBuilder, ConnectOptions, Credentials};
 
-/// What the endpoints of a client lead to.
+/// What an endpoint leads to. Names, load balancers and proxies lead to [`State::listed`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    Member(usize),
+    /// A DNS name with an address for each member.
+    Name,
+    /// A TCP load balancer that chooses the member by this hash of the client's address.
+    StickyBalancer(usize),
+    /// A TCP load balancer that gives each connection to a random member.
+    RandomBalancer,
+    /// A proxy that gives each call to a random member.
+    GrpcProxy,
+}
+
+impl Route {
+    pub(super) fn is_direct(self) -> bool {
+        matches!(self, Route::Member(_) | Route::Name)
+    }
+}
+
+/// What a client dials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Address {
+    /// The index of its route.
+    pub endpoint: usize,
+    /// The member if the route is a name, and otherwise 0.
+    pub port: usize,
+}
+
+/// Something that a client has done, as the network saw it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Contact {
+    pub time: Instant,
+    pub kind: ContactKind,
+    pub address: Address,
+    pub member: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ContactKind {
+    Dial,
+    /// A dial has reached a running member, or the gRPC proxy.
+    Handshake,
+    /// A health check, or a call on a spare connection.
+    Probe,
+    /// A dial or a request has met a member that does not serve.
+    Miss,
+    /// A request was acknowledged, but nothing will respond to it.
+    SilentMiss,
+}
+
+/// The usual lists of endpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
     MemberList,
-    /// A TCP load balancer, which gives each connection to a random member.
     OneAddress,
-    /// A DNS name with an address for each member.
     ChangingName,
-    /// A proxy that gives each call to a random member.
     GrpcProxy,
     /// The members of both sites.
     TwoSites,
+}
+
+impl Topology {
+    pub(super) fn routes(self) -> Vec<Route> {
+        match self {
+            Topology::MemberList => (0..SITE_SIZE).map(Route::Member).collect(),
+            Topology::OneAddress => vec![Route::RandomBalancer],
+            Topology::ChangingName => vec![Route::Name],
+            Topology::GrpcProxy => vec![Route::GrpcProxy],
+            Topology::TwoSites => (0..2 * SITE_SIZE).map(Route::Member).collect(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +121,8 @@ pub(super) enum Proxy {
 
 #[derive(Clone)]
 pub(super) struct Deployment {
-    pub topology: Topology,
+    /// One for each endpoint of a client.
+    pub routes: Vec<Route>,
     pub login: Login,
     pub round_trip: Duration,
     pub shared: Arc<Shared>,
@@ -68,7 +131,13 @@ pub(super) struct Deployment {
 }
 
 pub(super) struct State {
+    /// The members of one site.
+    pub site_size: usize,
     pub health: [Health; 2 * SITE_SIZE],
+    /// The members that cannot reach their peers.
+    pub cut_off: Vec<usize>,
+    /// The members whose packets to and from clients are dropped.
+    pub unreachable: Vec<usize>,
     /// The members that the load balancer, the proxy or DNS lists.
     pub listed: Vec<usize>,
     /// How often the renewals or logins of each client, by its endpoint, went to a silent member.
@@ -76,11 +145,16 @@ pub(super) struct State {
     /// The member that has got the last call of each client, apart from probes.
     pub in_use: HashMap<String, usize>,
     pub counters: Vec<Arc<Counters>>,
-    /// What the member list says.
-    pub is_single_member: bool,
     pub primary_site: Option<usize>,
     pub leader: Option<usize>,
+    /// The state of all load balancers and proxies.
     pub proxy: Proxy,
+    /// The load balancers end the client's TCP connection, instead of forwarding its packets.
+    pub balancers_terminate_tcp: bool,
+    /// The gRPC proxy renews leases on its own schedule, as that of etcd does.
+    pub proxy_renews_leases: bool,
+    /// A firewall forgets a connection that has been idle for this long.
+    pub idle_timeout: Option<Duration>,
     pub max_streams: u32,
     pub accepts_connections: bool,
     /// For each token, the members that know it.
@@ -95,6 +169,9 @@ pub(super) struct State {
     pub handshake_delay: Duration,
     /// The connections, each with its member. A notification sends GOAWAY.
     pub connections: Vec<(Option<usize>, Weak<Notify>)>,
+    /// The TCP connections, including those in a handshake.
+    pub wires: Vec<Weak<Wire>>,
+    pub contacts: Vec<Contact>,
     pub dials: usize,
     /// The dials that were not refused.
     pub accepted: usize,
@@ -104,17 +181,22 @@ pub(super) struct State {
 
 impl Deployment {
     pub(super) fn client(&self) -> Client {
-        let endpoints = match self.topology {
-            Topology::MemberList => SITE_SIZE,
-            Topology::TwoSites => 2 * SITE_SIZE,
-            _ => 1,
-        };
+        self.client_with(|builder| builder)
+    }
+
+    pub(super) fn client_with(
+        &self,
+        configure: impl FnOnce(ClientBuilder) -> ClientBuilder,
+    ) -> Client {
         let id = fastrand::u32(..);
+        let endpoints = (0..self.routes.len()).map(|number| format!("{number}.{id}.invalid"));
         let options = ConnectOptions {
             credentials: (self.login == Login::Password).then(|| Credentials::new("app", "secret")),
-            ..ConnectOptions::new((0..endpoints).map(|number| format!("{number}.{id}.invalid")))
+            ..ConnectOptions::new(endpoints)
         };
-        let client = Client::lazy(options).expect("it is valid");
+        let client = configure(Client::builder(options))
+            .lazy()
+            .expect("it is valid");
         self.record(|state| {
             state
                 .counters
@@ -154,6 +236,39 @@ impl Deployment {
         });
     }
 
+    pub(super) fn record_contact(
+        &self,
+        kind: ContactKind,
+        address: Address,
+        member: Option<usize>,
+    ) {
+        let contact = Contact {
+            time: Instant::now(),
+            kind,
+            address,
+            member,
+        };
+        self.record(|state| state.contacts.push(contact));
+    }
+
+    /// The addresses behind which a member serves.
+    pub(super) fn serving_addresses(&self) -> Vec<Address> {
+        let (state, mut serving) = (self.state.borrow(), Vec::new());
+        for (endpoint, &route) in self.routes.iter().enumerate() {
+            for port in state.ports(route) {
+                let address = Address { endpoint, port };
+                if state
+                    .members_behind(route, address)
+                    .iter()
+                    .any(|it| state.serves(*it))
+                {
+                    serving.push(address);
+                }
+            }
+        }
+        serving
+    }
+
     pub(super) async fn until(&self, condition: impl FnMut(&State) -> bool) {
         drop(self.state.subscribe().wait_for(condition).await);
     }
@@ -190,17 +305,30 @@ impl State {
         fastrand::choice(&self.listed).copied()
     }
 
+    /// See [`Address::port`].
+    pub(super) fn ports(&self, route: Route) -> Vec<usize> {
+        match route {
+            Route::Name => self.listed.clone(),
+            _ => vec![0],
+        }
+    }
+
     pub(super) fn healthy() -> State {
         State {
+            site_size: SITE_SIZE,
             health: [Health::Up; 2 * SITE_SIZE],
+            cut_off: Vec::new(),
+            unreachable: Vec::new(),
             listed: Vec::from_iter(0..SITE_SIZE),
             silent_picks: HashMap::new(),
             in_use: HashMap::new(),
             counters: Vec::new(),
-            is_single_member: false,
             primary_site: Some(0),
             leader: Some(0),
             proxy: Proxy::Up,
+            balancers_terminate_tcp: false,
+            proxy_renews_leases: false,
+            idle_timeout: None,
             max_streams: 100,
             accepts_connections: true,
             tokens: Vec::new(),
@@ -209,10 +337,36 @@ impl State {
             has_broken_ipv6: false,
             handshake_delay: Duration::ZERO,
             connections: Vec::new(),
+            wires: Vec::new(),
+            contacts: Vec::new(),
             dials: 0,
             accepted: 0,
             handshakes: 0,
         }
+    }
+
+    /// The members to which a new connection to `address` may lead.
+    pub(super) fn members_behind(&self, route: Route, address: Address) -> Vec<usize> {
+        match route {
+            Route::Member(member) => vec![member],
+            Route::Name => vec![address.port],
+            _ if self.proxy == Proxy::Down || self.listed.is_empty() => Vec::new(),
+            Route::StickyBalancer(hash) => vec![self.listed[hash % self.listed.len()]],
+            Route::RandomBalancer | Route::GrpcProxy => self.listed.clone(),
+        }
+    }
+
+    pub(super) fn has_leader(&self, member: usize) -> bool {
+        self.leader.is_some() && !self.cut_off.contains(&member)
+    }
+
+    /// Whether `member` reads what clients send.
+    pub(super) fn responds(&self, member: usize) -> bool {
+        self.health[member] == Health::Up && !self.unreachable.contains(&member)
+    }
+
+    pub(super) fn serves(&self, member: usize) -> bool {
+        self.responds(member) && self.has_leader(member)
     }
 
     /// Why `member` does not serve `method` now.
@@ -225,9 +379,9 @@ impl State {
         let on_standbys = ["Authenticate", "Status", "Watch"].contains(&method);
         let message = if self.health[member] == Health::Down {
             "the proxy cannot connect"
-        } else if self.primary_site != Some(member / SITE_SIZE) && !on_standbys {
+        } else if self.primary_site != Some(member / self.site_size) && !on_standbys {
             "etcdserver: rpc not supported for learner"
-        } else if self.leader.is_none() && requires_leader {
+        } else if !self.has_leader(member) && requires_leader {
             "etcdserver: no leader"
         } else {
             return None;

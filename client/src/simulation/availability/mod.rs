@@ -8,9 +8,11 @@
 mod costs;
 mod deployment;
 mod events;
+mod generated;
 mod moves;
 mod network;
 mod overload;
+mod wire;
 
 use std::time::Duration;
 
@@ -19,7 +21,7 @@ use keystead_harness::{is_long, seed};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use self::deployment::{Deployment, Health, Login, Topology};
+use self::deployment::{Deployment, Health, Login, Route, Topology};
 use self::events::Event;
 use super::{SETTLE, in_virtual_time, millis, secs, with_seed};
 use crate::{
@@ -121,7 +123,7 @@ async fn outlast(deployment: &Deployment, event: Event, clients: usize) {
     for (number, (client, application)) in clients.iter().zip(applications).enumerate() {
         let has_lost = client.connection_status().lost_sessions > 0;
         if has_lost
-            && deployment.topology == Topology::GrpcProxy
+            && deployment.routes == [Route::GrpcProxy]
             && deployment.silent_picks(client) >= BAD_LUCK
         {
             println!("client {number} lost a session to bad luck");

@@ -8,37 +8,46 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{
-    AuthenticateResponse, LeaseRevokeResponse, Member, MemberListResponse, ResponseHeader,
+    AuthenticateResponse, LeaseKeepAliveRequest, LeaseRevokeResponse, Member, MemberListResponse,
+    ResponseHeader,
 };
 use prost::Message as _;
-use tokio::io::{
-    AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
-};
-use tokio::sync::{Notify, mpsc, watch};
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, interval_at, sleep, timeout};
 use tonic::Code;
 
 use super::SITE_SIZE;
-use super::costs::{HANDSHAKE_UNITS, LOGIN_UNITS, Resource};
-use super::deployment::{Deployment, Health, Login, Proxy, State, Topology};
+use super::costs::{HANDSHAKE_UNITS, LOGIN_UNITS};
+use super::deployment::{
+    Address, ContactKind, Deployment, Health, Login, Proxy, Route, State, Topology,
+};
+use super::wire::{Forwarding, Wire};
 use crate::channel::Boxed;
-use crate::channel::in_memory::{self, Network};
+use crate::channel::in_memory::{self, Network, SendQueue, Socket};
 use crate::simulation::cluster::{Cluster, Faults};
-use crate::simulation::grpc::{self, Rpc, framed};
+use crate::simulation::grpc::{self, Rpc, decode, framed};
 use crate::simulation::server;
 use crate::simulation::store::Refusal;
 
-const PIPE_BYTES: usize = 1 << 16;
+/// Linux repeats a dropped SYN after this time, and then doubles it.
+const SYN_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often etcd's gRPC proxy looks for leases whose renewal is due.
+const PROXY_TICK: Duration = Duration::from_millis(501);
 /// How long a stream that requires a leader outlives it: three election timeouts, as in etcd.
 const LEADERLESS_STREAM: Duration = Duration::from_secs(3);
 const PASSWORD_CHECK: Duration = Duration::from_millis(100);
 
 /// Starts a healthy deployment, which becomes the network of this thread.
 pub(super) fn deploy(topology: Topology, login: Login, round_trip: Duration) -> Deployment {
+    deploy_routes(topology.routes(), login, round_trip)
+}
+
+/// Like [`deploy`], with any endpoints.
+pub(super) fn deploy_routes(routes: Vec<Route>, login: Login, round_trip: Duration) -> Deployment {
     let cluster = Cluster::start(Faults::Mild);
     let deployment = Deployment {
-        topology,
+        routes,
         login,
         round_trip,
         shared: cluster.shared.clone(),
@@ -50,24 +59,20 @@ pub(super) fn deploy(topology: Topology, login: Login, round_trip: Duration) -> 
     deployment
 }
 
-/// Where a name has an address for each member, the port stands for the member.
 impl Network for Deployment {
-    fn look_up(&self) -> Boxed<'_, io::Result<Vec<SocketAddr>>> {
+    fn look_up<'a>(&'a self, host: &'a str) -> Boxed<'a, io::Result<Vec<SocketAddr>>> {
         Box::pin(async {
             let time = self.state.borrow().lookup_time;
             sleep(time.ok_or(io::ErrorKind::TimedOut)?).await;
             let state = self.state.borrow();
-            let members = match self.topology {
-                Topology::ChangingName => &state.listed[..],
-                _ => &[0],
-            };
+            let ports = state.ports(self.routes[endpoint_number(host)]);
             let ipv6 = state
                 .has_broken_ipv6
                 .then_some(IpAddr::V6(Ipv6Addr::LOCALHOST));
             let hosts = ipv6.into_iter().chain([IpAddr::from([192, 0, 2, 1])]);
             Ok(hosts
                 .flat_map(|host| {
-                    members
+                    ports
                         .iter()
                         .map(move |it| SocketAddr::new(host, *it as u16))
                 })
@@ -79,73 +84,101 @@ impl Network for Deployment {
         &'a self,
         endpoint: &'a str,
         address: SocketAddr,
-    ) -> Boxed<'a, io::Result<DuplexStream>> {
+    ) -> Boxed<'a, io::Result<Socket>> {
         Box::pin(async move {
             if address.is_ipv6() {
                 return std::future::pending().await;
             }
-            let socket = self.accept(endpoint, address);
-            self.record(|state| {
-                state.dials += 1;
-                state.accepted += usize::from(socket.is_ok());
-            });
-            socket
+            let address = Address {
+                endpoint: endpoint_number(endpoint),
+                port: address.port().into(),
+            };
+            self.record(|state| state.dials += 1);
+            self.record_contact(ContactKind::Dial, address, None);
+            self.dial(endpoint, address).await
         })
     }
 }
 
 impl Deployment {
-    fn accept(&self, endpoint: &str, address: SocketAddr) -> io::Result<DuplexStream> {
-        let state = self.state.borrow();
-        let member = match self.topology {
-            Topology::MemberList | Topology::TwoSites => endpoint[..1].parse().ok(),
-            Topology::OneAddress => state.pick(),
-            Topology::ChangingName => Some(address.port().into()),
-            Topology::GrpcProxy => None,
-        };
-        let is_down = match member {
-            Some(member) => state.health[member] == Health::Down,
-            None => self.topology != Topology::GrpcProxy,
-        };
-        if is_down || state.proxy == Proxy::Down || !state.accepts_connections {
-            return Err(io::ErrorKind::ConnectionRefused.into());
-        }
-        drop(state);
-
-        let (client, server, upstream) = pipe(
-            self.round_trip / 2,
-            self.costs.cpu(member),
-            &self.costs.link,
+    async fn dial(&self, endpoint: &str, address: Address) -> io::Result<Socket> {
+        let (route, refused) = (
+            self.routes[address.endpoint],
+            io::ErrorKind::ConnectionRefused,
         );
-        let (this, endpoint) = (self.clone(), endpoint.to_owned());
-        tokio::spawn(async move {
-            tokio::select! {
-                _ = this.run_on(member, false, this.serve(&endpoint, member, server, upstream)) => {}
-                () = this.until(|state| state.proxy == Proxy::Down) => {}
-            }
-        });
-        Ok(client)
+        let members = self.state.borrow().members_behind(route, address);
+        let member = fastrand::choice(members).ok_or(refused)?;
+        if !self.state.borrow().accepts_connections {
+            return Err(refused.into());
+        }
+        if route == Route::GrpcProxy {
+            return Ok(self.accept(endpoint, address, None));
+        }
+
+        if !self.state.borrow().serves(member) {
+            self.record_contact(ContactKind::Miss, address, Some(member));
+        }
+        let is_unreachable = || self.state.borrow().unreachable.contains(&member);
+        let (is_proxied, mut pause) = (self.terminates_tcp(address), SYN_TIMEOUT);
+        while is_unreachable() && !is_proxied {
+            sleep(pause).await;
+            pause *= 2;
+        }
+        let is_down = self.state.borrow().health[member] == Health::Down && !is_unreachable();
+        match (is_down, is_proxied) {
+            (false, _) => Ok(self.accept(endpoint, address, Some(member))),
+            // The load balancer accepts the connection, and closes it.
+            (true, true) => Ok((duplex(1).0, SendQueue::Unknown)),
+            (true, false) => Err(refused.into()),
+        }
     }
 
-    /// Runs `work`, except while `member` is silent or lacks a needed leader, and after it went
-    /// down. `None` stands for the proxy.
+    /// Whether a load balancer acknowledges the packets to `address`, whatever its member does.
+    pub(super) fn terminates_tcp(&self, address: Address) -> bool {
+        let route = self.routes[address.endpoint];
+        matches!(route, Route::StickyBalancer(_) | Route::RandomBalancer)
+            && self.state.borrow().balancers_terminate_tcp
+    }
+
+    /// `None` stands for the gRPC proxy.
+    fn accept(&self, endpoint: &str, address: Address, member: Option<usize>) -> Socket {
+        self.record(|state| state.accepted += 1);
+        self.record_contact(ContactKind::Handshake, address, member);
+        let (client, server, upstream) = Wire::lay(self, address, member);
+
+        let (this, endpoint) = (self.clone(), endpoint.to_owned());
+        let is_direct = self.routes[address.endpoint].is_direct();
+        tokio::spawn(async move {
+            let served = this.serve(&endpoint, address, member, server, upstream);
+            tokio::select! {
+                _ = this.run_on(member, |_| true, served) => {}
+                () = this.until(|state| state.proxy == Proxy::Down && !is_direct) => {}
+            }
+        });
+        client
+    }
+
+    /// Runs `work` while `member` responds and `can_proceed` holds, until the member goes down.
+    /// `None` stands for the proxy.
     async fn run_on(
         &self,
         member: Option<usize>,
-        needs_leader: bool,
+        can_proceed: impl Fn(&State) -> bool,
         work: impl Future<Output = Option<()>>,
     ) -> Option<()> {
-        let (mut work, mut state) = (pin!(work), self.state.subscribe());
+        let (mut work, mut states) = (pin!(work), self.state.subscribe());
         loop {
-            let health = member.map_or(Health::Up, |it| state.borrow().health[it]);
-            if health == Health::Down {
-                return None;
-            }
-            let waits = needs_leader && state.borrow().leader.is_none();
+            let proceeds = {
+                let state = states.borrow();
+                if member.is_some_and(|it| state.health[it] == Health::Down) {
+                    return None;
+                }
+                member.is_none_or(|it| state.responds(it)) && can_proceed(&state)
+            };
             tokio::select! {
                 biased;
-                _ = state.changed() => {}
-                ended = &mut work, if health == Health::Up && !waits => return ended,
+                _ = states.changed() => {}
+                ended = &mut work, if proceeds => return ended,
             }
         }
     }
@@ -153,13 +186,15 @@ impl Deployment {
     async fn serve(
         &self,
         endpoint: &str,
+        address: Address,
         member: Option<usize>,
         socket: DuplexStream,
         upstream: Forwarding,
     ) -> Option<()> {
         let handshakes = if self.login == Login::None { 1 } else { 2 };
         let delay = self.state.borrow().handshake_delay;
-        sleep(delay + self.round_trip * handshakes + self.round_trip / 2).await;
+        let _ = timeout(delay, self.until(|state| state.handshake_delay.is_zero())).await;
+        sleep(self.round_trip * handshakes + self.round_trip / 2).await;
         if self.login != Login::None {
             let _turn = self.costs.handshakes[member.unwrap_or(2 * SITE_SIZE)]
                 .turn()
@@ -179,17 +214,26 @@ impl Deployment {
             state.connections.push((member, Arc::downgrade(&go_away)));
         });
         grpc::serve_until(socket, max_streams, go_away.notified(), |rpc| {
-            self.route(endpoint, member, rpc)
+            self.route(endpoint, address, member, rpc)
         })
         .await
     }
 
-    async fn route(&self, endpoint: &str, member: Option<usize>, mut rpc: Rpc) -> Option<()> {
+    async fn route(
+        &self,
+        endpoint: &str,
+        address: Address,
+        member: Option<usize>,
+        mut rpc: Rpc,
+    ) -> Option<()> {
         if member.is_none() && self.state.borrow().proxy == Proxy::WithoutRoutes {
             return rpc.http_error(404);
         }
-        let member = member.or_else(|| self.state.borrow().pick())?;
+        let member = member.or_else(|| self.pick_for_call(address))?;
         let method = rpc.method.clone();
+        if method == "Check" || rpc.headers.contains_key("keystead-spare") {
+            self.record_contact(ContactKind::Probe, address, Some(member));
+        }
         if self.state.borrow().health[member] == Health::Silent
             && ["LeaseKeepAlive", "Authenticate"].contains(&&*method)
         {
@@ -203,7 +247,12 @@ impl Deployment {
         if !rpc.headers.contains_key("keystead-spare") {
             self.record(|state| _ = state.in_use.insert(endpoint[1..].to_owned(), member));
         }
-        let needs_leader = method == "LeaseKeepAlive" || (requires_leader && method != "Watch");
+        let can_proceed = |state: &State| match method.as_str() {
+            // It gets no events, and ends only after `LEADERLESS_STREAM`.
+            "Watch" => !state.cut_off.contains(&member),
+            "LeaseKeepAlive" => state.has_leader(member),
+            _ => state.has_leader(member) || !requires_leader,
+        };
         let is_refused = async {
             while refusal(&self.state.borrow()).is_none() {
                 self.until(|state| refusal(state).is_some()).await;
@@ -218,9 +267,26 @@ impl Deployment {
             }
         };
         tokio::select! {
-            ended = self.run_on(Some(member), needs_leader, self.call(member, rpc)) => ended,
+            ended = self.run_on(Some(member), can_proceed, self.call(member, rpc)) => ended,
             () = is_refused => None,
         }
+    }
+
+    /// Chooses the member for a call to the gRPC proxy.
+    fn pick_for_call(&self, address: Address) -> Option<usize> {
+        let member = self.state.borrow().pick()?;
+        self.record_request(address, member);
+        Some(member)
+    }
+
+    /// Records a miss if `member` does not serve.
+    pub(super) fn record_request(&self, address: Address, member: usize) {
+        let kind = match &*self.state.borrow() {
+            state if state.serves(member) => return,
+            state if state.responds(member) => ContactKind::Miss,
+            _ => ContactKind::SilentMiss,
+        };
+        self.record_contact(kind, address, Some(member));
     }
 
     async fn call(&self, member: usize, mut rpc: Rpc) -> Option<()> {
@@ -234,7 +300,7 @@ impl Deployment {
         if rpc.method == "Authenticate" {
             return self.log_in(member, rpc).await;
         }
-        if rpc.method == "MemberList" && self.state.borrow().is_single_member {
+        if rpc.method == "MemberList" && self.state.borrow().site_size == 1 {
             let members = vec![Member::default()];
             return rpc.finish(framed(&MemberListResponse { header, members }));
         }
@@ -244,7 +310,33 @@ impl Deployment {
                 return rpc.end(STALE_TOKEN);
             }
         }
+        if rpc.method == "LeaseKeepAlive" && self.state.borrow().proxy_renews_leases {
+            return self.renew_on_schedule(rpc).await;
+        }
         server::call(&self.shared, &self.shared.hosts[0], rpc).await
+    }
+
+    /// Serves one lease as etcd's gRPC proxy does: it renews the lease after each third of its TTL,
+    /// and only then responds to the requests that have arrived.
+    async fn renew_on_schedule(&self, mut rpc: Rpc) -> Option<()> {
+        let LeaseKeepAliveRequest { id } = decode(rpc.next().await?);
+        let (mut requests, mut due) = (1, Instant::now());
+        let mut ticks = interval_at(
+            Instant::now() + PROXY_TICK.mul_f64(fastrand::f64()),
+            PROXY_TICK,
+        );
+        loop {
+            tokio::select! {
+                request = rpc.next() => requests += request.map(|_| 1)?,
+                now = ticks.tick() => if now >= due {
+                    let response = self.shared.write(|store| store.renew(id));
+                    due = now + Duration::from_secs(response.ttl as u64) / 3;
+                    for _ in 0..std::mem::take(&mut requests) {
+                        rpc.send(framed(&response))?;
+                    }
+                }
+            }
+        }
     }
 
     async fn log_in(&self, member: usize, mut rpc: Rpc) -> Option<()> {
@@ -255,8 +347,12 @@ impl Deployment {
         sleep(PASSWORD_CHECK).await;
         self.costs.cpu(Some(member)).consume(LOGIN_UNITS).await;
         let token = self.state.borrow().tokens.len().to_string();
-        let first = member - member % SITE_SIZE;
-        self.change(|state| state.tokens.push(Vec::from_iter(first..first + SITE_SIZE)));
+        self.change(|state| {
+            let first = member - member % state.site_size;
+            state
+                .tokens
+                .push(Vec::from_iter(first..first + state.site_size));
+        });
         rpc.finish(framed(&AuthenticateResponse {
             header: None,
             token,
@@ -264,47 +360,7 @@ impl Deployment {
     }
 }
 
-/// The task of one direction of a connection. It ends when its sender has left.
-type Forwarding = JoinHandle<io::Result<()>>;
-
-/// A connection on which data takes `delay` in each direction. Returns its ends, and the direction
-/// towards the server.
-fn pipe(
-    delay: Duration,
-    cpu: &Resource,
-    link: &Resource,
-) -> (DuplexStream, DuplexStream, Forwarding) {
-    let ((client, near), (far, server)) = (duplex(PIPE_BYTES), duplex(PIPE_BYTES));
-    let (near, far) = (split(near), split(far));
-    let upstream = tokio::spawn(forward(near.0, far.1, delay, cpu.clone(), |_| 1));
-    tokio::spawn(forward(far.0, near.1, delay, link.clone(), |bytes| bytes));
-    (client, server, upstream)
-}
-
-/// `units` says how much of `resource` a packet of so many bytes needs.
-async fn forward(
-    mut from: ReadHalf<DuplexStream>,
-    mut to: WriteHalf<DuplexStream>,
-    delay: Duration,
-    resource: Resource,
-    units: fn(u32) -> u32,
-) -> io::Result<()> {
-    let (sent, mut in_flight) = mpsc::unbounded_channel();
-    tokio::spawn(async move {
-        let mut buffer = [0; 4096];
-        while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            resource.consume(units(length as u32)).await;
-            if sent
-                .send((Instant::now() + delay, buffer[..length].to_vec()))
-                .is_err()
-            {
-                return;
-            }
-        }
-    });
-    while let Some((arrival, data)) = in_flight.recv().await {
-        sleep_until(arrival).await;
-        to.write_all(&data).await?;
-    }
-    to.shutdown().await
+/// The index of the route of an endpoint or host name.
+fn endpoint_number(name: &str) -> usize {
+    name[..1].parse().expect("a name of `Deployment::client`")
 }

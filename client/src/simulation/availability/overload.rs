@@ -54,7 +54,7 @@ async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Outpu
     // The CPU becomes so slow that the load of a calm period uses `percent` of it.
     let (costs, period) = (&deployment.costs, secs(12));
     sleep(secs(5)).await;
-    if !deployment.state.borrow().is_single_member {
+    if deployment.state.borrow().site_size > 1 {
         until_spares(deployment).await;
     }
     costs.cpus[0].take_count();
@@ -163,7 +163,7 @@ fn the_restart_or_pause_of_a_busy_member_costs_about_one_handshake_per_client() 
     for (health, percent) in [(Health::Down, 50), (Health::Down, 80), (Health::Silent, 80)] {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
-            deployment.change(|state| (state.listed, state.is_single_member) = (vec![0], true));
+            deployment.change(|state| (state.listed, state.site_size) = (vec![0], 1));
             let event = async {
                 deployment.set_health(0, health);
                 sleep(secs(3)).await;
@@ -214,7 +214,7 @@ fn a_move_does_not_separate_the_probes_of_a_watch_from_renewals() {
     for delay in (0..6).map(secs) {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::OneAddress, Login::None, WAN);
-            deployment.change(|state| (state.listed, state.is_single_member) = (vec![0], true));
+            deployment.change(|state| (state.listed, state.site_size) = (vec![0], 1));
             let lock = deployment.client().lock("own");
             let _guard = lock.lock().await.expect("it is healthy");
             sleep(SETTLE + delay).await;

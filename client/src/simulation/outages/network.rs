@@ -156,7 +156,7 @@ impl Network {
 
 /// The port of an address stands for the cluster.
 impl in_memory::Network for Network {
-    fn look_up(&self) -> Boxed<'_, io::Result<Vec<SocketAddr>>> {
+    fn look_up<'a>(&'a self, _: &'a str) -> Boxed<'a, io::Result<Vec<SocketAddr>>> {
         Box::pin(async {
             let mut outage = self.outage.subscribe();
             let _ = outage.wait_for(|it| *it != Some(Outage::SilentDns)).await;
@@ -170,7 +170,7 @@ impl in_memory::Network for Network {
         &'a self,
         endpoint: &'a str,
         address: SocketAddr,
-    ) -> Boxed<'a, io::Result<DuplexStream>> {
+    ) -> Boxed<'a, io::Result<in_memory::Socket>> {
         let mut settings = self.settings.lock();
         let is_gone = endpoint != settings.endpoint;
         let outage = is_gone
@@ -186,7 +186,7 @@ impl in_memory::Network for Network {
                 _ => {
                     let (client, server) = duplex(1 << 16);
                     tokio::spawn(self.clone().serve(address.port().into(), server));
-                    Ok(client)
+                    Ok((client, in_memory::SendQueue::Unknown))
                 }
             }
         })

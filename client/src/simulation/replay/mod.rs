@@ -55,6 +55,23 @@ pub(super) fn delegate() -> bool {
     true
 }
 
+/// Runs `simulation` with `count` seeds. Each has its own process, so that it can be replayed alone.
+pub(super) fn with_seeds(count: usize, simulation: impl Future<Output = ()>) {
+    let first = keystead_harness::seed();
+    if env::var_os(ISOLATED).is_some() {
+        return with_seed(first, simulation);
+    }
+    let thread = thread::current();
+    let test = thread.name().expect("the thread of a test");
+    for seed in (first..).take(count) {
+        let output = isolated(test, seed).output().expect("the binary exists");
+        if !output.status.success() {
+            print!("{}", String::from_utf8_lossy(&output.stdout));
+        }
+        assert_passed(test, seed, &output);
+    }
+}
+
 fn isolated(test: &str, seed: u64) -> Command {
     let mut command = test_binary();
     command.args(["--exact", test, "--include-ignored", "--nocapture", "-q"]);

@@ -1,0 +1,143 @@
+//! An application with default settings. It reports what waits to be served, and since when.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::super::deployment::Deployment;
+use crate::mutex::Mutex;
+use crate::simulation::{assert_outage, millis, secs};
+use crate::{Client, KeyRange, Notice, Session, Watch};
+
+const WATCHED_KEY: &str = "watched";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Work {
+    /// That of its session, if it has one.
+    pub ttl: Option<Duration>,
+    pub has_watch: bool,
+    pub calls: Calls,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Calls {
+    None,
+    /// Its connection may die between two calls. A read is then repeated, and a write cannot be.
+    RareReads,
+    SteadyWrites,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Waiter {
+    Renewal { ttl: Duration },
+    Watch,
+    Call,
+}
+
+#[derive(Default)]
+pub(super) struct Workload {
+    session: Mutex<Option<Session>>,
+    /// The revisions that the watch has not delivered, with the times of their writes.
+    undelivered: Mutex<Vec<(i64, Instant)>>,
+    /// The start of the first call since the last success.
+    calling_since: Mutex<Option<Instant>>,
+    /// The start of a call that has failed.
+    pub failed_call: Mutex<Option<Instant>>,
+}
+
+impl Workload {
+    pub(super) fn start(deployment: &Deployment, work: Work) -> Arc<Workload> {
+        let (this, client) = (Arc::<Workload>::default(), deployment.client());
+        if let Some(ttl) = work.ttl {
+            tokio::spawn(this.clone().keep_session(client.clone(), ttl));
+        }
+        if work.has_watch {
+            tokio::spawn(this.clone().watch(client.clone(), deployment.clone()));
+        }
+        if work.calls != Calls::None {
+            tokio::spawn(this.clone().call(client, work.calls));
+        }
+        this
+    }
+
+    pub(super) fn waits(&self) -> Vec<(Waiter, Instant)> {
+        let watch = self
+            .undelivered
+            .lock()
+            .first()
+            .map(|it| (Waiter::Watch, it.1));
+        let call = self.calling_since.lock().map(|it| (Waiter::Call, it));
+        [self.renewal_wait(), watch, call]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// A renewal is due after a third of the TTL, and the client does not use the last tenth.
+    fn renewal_wait(&self) -> Option<(Waiter, Instant)> {
+        let session = self.session.lock();
+        let (ttl, remaining) = session.as_ref().map(|it| (it.ttl(), it.remaining()))?;
+        let overdue = (ttl - ttl / 3 - ttl / 10).checked_sub(remaining)?;
+        (!remaining.is_zero()).then(|| (Waiter::Renewal { ttl }, Instant::now() - overdue))
+    }
+
+    async fn keep_session(self: Arc<Self>, client: Client, ttl: Duration) {
+        loop {
+            match client.session(ttl).await {
+                Ok(session) => {
+                    *self.session.lock() = Some(session.clone());
+                    println!("the session is lost: {:?}", session.lost().await);
+                }
+                Err(error) => assert_outage(&error),
+            }
+            sleep(secs(1)).await;
+        }
+    }
+
+    /// Another client writes the key every second while the cluster has a leader.
+    async fn watch(self: Arc<Self>, client: Client, deployment: Deployment) {
+        let watch = Watch::new(KeyRange::key(WATCHED_KEY));
+        let watcher = client.watch(watch).await.expect("no fault has begun");
+        let write = async {
+            loop {
+                sleep(secs(1)).await;
+                if deployment.state.borrow().leader.is_some() {
+                    deployment.shared.write(|store| store.set(WATCHED_KEY, ""));
+                    let revision = deployment.shared.store.borrow().revision();
+                    self.undelivered.lock().push((revision, Instant::now()));
+                }
+            }
+        };
+        let read = async {
+            while let Some(notice) = watcher.next().await.expect("no fault ends a watch") {
+                if let Notice::Events { revision, .. } = notice {
+                    self.undelivered.lock().retain(|it| it.0 > revision);
+                }
+            }
+        };
+        tokio::join!(write, read);
+    }
+
+    async fn call(self: Arc<Self>, client: Client, calls: Calls) {
+        loop {
+            let start = Instant::now();
+            self.calling_since.lock().get_or_insert(start);
+            let (result, pause) = match calls {
+                Calls::SteadyWrites => (client.put("key", "").await.map(drop), millis(2000)),
+                _ => (client.get("key").await.map(drop), millis(40_000)),
+            };
+            match result {
+                Ok(()) => {
+                    *self.calling_since.lock() = None;
+                    sleep(pause).await;
+                }
+                Err(error) => {
+                    println!("a call has failed: {error}");
+                    *self.failed_call.lock() = Some(start);
+                    sleep(millis(100)).await;
+                }
+            }
+        }
+    }
+}
