@@ -31,6 +31,8 @@ async fn a_write_that_certainly_did_not_run_is_repeated() {
         Act::Refuse(2, "etcdserver: too many requests"),
         Act::Refuse(8, "etcdserver: too many requests"),
         Act::Refuse(2, "raft proposal dropped"),
+        Act::Refuse(2, "auth: revision in header is old"),
+        Act::Refuse(3, "etcdserver: revision of auth store is old"),
     ] {
         let (response, fake) = put_meets(act.clone()).await;
         assert_eq!(response, Ok(7), "{act:?}");
@@ -109,15 +111,9 @@ async fn a_write_that_may_have_run_is_reported_and_never_repeated() {
 #[tokio::test]
 async fn a_permanent_refusal_is_returned_with_the_text_of_the_server() {
     for (code, text, kind) in [
-        (2, "auth: revision in header is old", Kind::Unauthenticated),
         (3, "etcdserver: key is not provided", Kind::InvalidArgument),
         (3, "etcdserver: request is too large", Kind::TooLarge),
         (3, "etcdserver: user name is empty", Kind::Unauthenticated),
-        (
-            3,
-            "etcdserver: revision of auth store is old",
-            Kind::Unauthenticated,
-        ),
         (
             5,
             "etcdserver: requested lease not found",

@@ -4,8 +4,9 @@
 use std::fs;
 use std::time::Duration;
 
-use keystead_client::Kind;
+use keystead_client::{Client, Error, Kind};
 use keystead_tests::{Deployment, eventually};
+use tokio::task::JoinSet;
 
 use super::caller::Caller;
 
@@ -148,6 +149,32 @@ async fn a_name_that_is_used_again_shares_nothing_with_its_earlier_user() {
     site.until_served(&leaked, 1).await;
     site.run("cert revoke cluster");
     until_rejected(&site, &leaked, 1, "revoked").await;
+}
+
+async fn call_until_failure(client: Client, key: String) -> Error {
+    loop {
+        let written = client.put(key.clone(), "").await;
+        if let Err(error) = written.and(client.get(key.clone()).await) {
+            return error;
+        }
+    }
+}
+
+/// Each change of users or roles refuses the calls that are in flight.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn creating_users_fails_no_call_of_another_user() {
+    let site = Deployment::running(1).await;
+    site.run("cert user cluster app --prefix app/");
+    site.until_served("app", 1).await;
+    let client = site.client("app", 1).with_deadline(LIMIT);
+    let writers = (0..4).map(|number| call_until_failure(client.clone(), format!("app/{number}")));
+    let mut writers = JoinSet::from_iter(writers);
+
+    for name in ["billing", "mail", "search"] {
+        site.run(&format!("cert user cluster {name} --prefix {name}/"));
+    }
+    let failed = writers.try_join_next();
+    assert!(failed.is_none(), "{failed:?}");
 }
 
 #[tokio::test]

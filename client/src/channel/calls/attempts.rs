@@ -115,6 +115,9 @@ impl Channel {
                 classification.retryable = true;
                 classification.endpoint_at_fault = true;
             }
+            // A certificate's user needs no new token, because the member looks it up again.
+            classification.retryable |=
+                head.token.is_none() && failure.is_overtaken_by_auth_change();
             if classification.endpoint_at_fault {
                 self.balancer.record_fault(&connection, &failure);
             } else if matches!(failure, Failure::Unsent(_)) {

@@ -84,6 +84,13 @@ impl Failure {
         matches!(self, Failure::Status(_, message) if message.contains("etcdserver: no leader"))
     }
 
+    /// Whether users or roles changed while the call was in flight, so that it was not applied. Early
+    /// releases of etcd 3.4 and 3.5 have the second text.
+    pub(crate) fn is_overtaken_by_auth_change(&self) -> bool {
+        let texts = ["revision of auth store is old", "revision in header is old"];
+        matches!(self, Failure::Status(_, message) if texts.iter().any(|it| message.contains(it)))
+    }
+
     /// Whether the alarm CORRUPT refused the call. It also stops an etcd whose standby takes over.
     pub(crate) fn is_refused_by_alarm(&self) -> bool {
         matches!(self, Failure::Status(_, message) if message == "etcdserver: corrupt cluster")
