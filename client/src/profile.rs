@@ -1,7 +1,7 @@
 //! Profiles: directories with the endpoints of a cluster and the certificate of one user.
 //! `keystead init` and `keystead cert user` write them, and only this file reads them.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::io;
 use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::endpoints::split_endpoints;
 use crate::error::{Error, Result};
+use crate::mutex::Mutex;
 use crate::text_file;
 
 /// The environment variable that names a profile.
@@ -105,6 +106,19 @@ pub(crate) struct LiveProfile {
     first_ca_ids: Vec<String>,
     /// The cluster that last responded to a client with this profile, or 0.
     pub(crate) cluster_id: Arc<AtomicU64>,
+    accepted_login: Arc<AcceptedLogin>,
+}
+
+/// The user and password that a cluster has last accepted from a client with this profile. Nothing
+/// waits for the lock, because a forked child may have inherited it in the locked state.
+#[derive(Default)]
+struct AcceptedLogin(Mutex<Option<(String, String)>>);
+
+/// Leaves the password out.
+impl fmt::Debug for AcceptedLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AcceptedLogin").finish_non_exhaustive()
+    }
 }
 
 impl LiveProfile {
@@ -121,6 +135,7 @@ impl LiveProfile {
             has_tls_files: profile.has_tls_files(),
             first_ca_ids: ca_ids(&profile.dir),
             cluster_id: Arc::default(),
+            accepted_login: Arc::default(),
             dir: profile.dir,
             is_failing: Arc::default(),
         })
@@ -153,6 +168,21 @@ impl LiveProfile {
 
     pub(crate) fn login(&self) -> Option<(String, String)> {
         self.has_login.then(|| self.read(|it| Ok(it.login)))??
+    }
+
+    pub(crate) fn accepted_login(&self) -> Option<(String, String)> {
+        let accepted = self
+            .accepted_login
+            .0
+            .try_lock()
+            .filter(|_| self.has_login)?;
+        accepted.clone()
+    }
+
+    pub(crate) fn record_accepted_login(&self, user: &str, password: &str) {
+        if let Some(mut accepted) = self.accepted_login.0.try_lock().filter(|_| self.has_login) {
+            *accepted = Some((user.to_owned(), password.to_owned()));
+        }
     }
 
     /// Whether the CA of one `keystead init` has been replaced by that of another.

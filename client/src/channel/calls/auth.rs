@@ -67,7 +67,7 @@ impl Identity {
                 .map_err(|_| Error::invalid("the token contains a control character")),
             Some(Login::Password(credentials)) => Ok(Identity::Password(Arc::new(Auth {
                 credentials: Mutex::new(credentials.clone()),
-                accepted: Mutex::new(credentials.clone()),
+                accepted: Mutex::new(inherited_login(settings).unwrap_or(credentials.clone())),
                 profile: settings.extras.profile.clone(),
                 token: Mutex::default(),
                 renewal: tokio::sync::Mutex::new(()),
@@ -77,6 +77,12 @@ impl Identity {
     }
 }
 
+/// The profile's login that has last worked for another client, such as that of a parent process.
+fn inherited_login(settings: &Settings) -> Option<Credentials> {
+    let (user, password) = settings.extras.profile.as_ref()?.accepted_login()?;
+    Some(Credentials { user, password })
+}
+
 impl Auth {
     /// The credentials for the next login.
     pub(crate) fn credentials(&self) -> Credentials {
@@ -84,6 +90,13 @@ impl Auth {
             *self.credentials.lock() = Credentials { user, password };
         }
         self.credentials.lock().clone()
+    }
+
+    pub(super) fn record_accepted(&self, credentials: Credentials) {
+        if let Some(profile) = &self.profile {
+            profile.record_accepted_login(&credentials.user, &credentials.password);
+        }
+        *self.accepted.lock() = credentials;
     }
 
     /// The token for a call of the method at `path`; `None` when a new one must be requested.

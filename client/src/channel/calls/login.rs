@@ -116,7 +116,7 @@ impl Channel {
         };
         let header = match response {
             Ok(response) => {
-                *auth.accepted.lock() = credentials;
+                auth.record_accepted(credentials);
                 let AuthenticateResponse { token, .. } = frame::decode(response)?;
                 let problem = "the server sent a token that is not a valid header value";
                 // It is not marked as sensitive, so that HPACK sends it only once per connection.

@@ -142,6 +142,32 @@ fn a_login_falls_back_only_to_the_last_accepted_password_of_the_same_user() {
     });
 }
 
+/// The bindings create the client of a forked child from its parent's builder.
+#[test]
+fn a_later_client_of_a_builder_logs_in_during_each_rotation_of_the_password() {
+    in_virtual_time(async {
+        let (network, dir) = (Network::start(), tempfile::tempdir().expect("a directory"));
+        let write = |name, text| std::fs::write(dir.path().join(name), text).expect("written");
+        write(profile::ENDPOINTS, ENDPOINT);
+        write(profile::USER, "app");
+        write(profile::PASSWORD, "1");
+        let builder = ClientBuilder::from_profile(&dir).expect("a profile");
+
+        for (in_profile, in_cluster) in [("2", "1"), ("2", "2"), ("3", "2"), ("3", "3")] {
+            write(profile::PASSWORD, in_profile);
+            network.settings.lock().password = Some(in_cluster);
+            let child = builder.clone().lazy().expect("it is valid");
+            let read = child.get("k").await;
+            assert!(read.is_ok(), "{in_profile} {in_cluster}: {read:?}");
+        }
+
+        let guesser =
+            builder.configure(|it| it.credentials = Some(Credentials::new("app", "guess")));
+        let read = guesser.lazy().expect("it is valid").get("k").await;
+        read.expect_err("a password of its own does not fall back to the profile's");
+    });
+}
+
 #[test]
 fn a_job_waits_out_an_outage_whatever_the_host_is_called() {
     in_virtual_time(async {
