@@ -1,6 +1,9 @@
 //! Exponential backoff with an upper limit. Random jitter keeps clients from retrying in step.
 
+use std::ops::Range;
 use std::time::Duration;
+
+use fastrand::Rng;
 
 /// Doubles from `min` up to `max`.
 #[derive(Clone, Copy, Debug)]
@@ -16,7 +19,8 @@ pub(crate) const ATTEMPTS: Backoff = Backoff {
     max: Duration::from_secs(2),
 };
 
-/// The same backoff with higher limits, for an address that has already had a handshake.
+/// Before a handshake with an address that has already had one. Four fit into the time that a late
+/// renewal leaves.
 pub(crate) const HANDSHAKES: Backoff = Backoff {
     min: Duration::from_millis(250),
     max: Duration::from_secs(16),
@@ -45,26 +49,35 @@ impl Backoff {
         }
     }
 
-    /// The same backoff for attempts that go to so many targets in turn.
-    pub(crate) fn shared_by(self, targets: usize) -> Backoff {
-        self.at_most(self.max / targets.max(1) as u32)
-    }
-
     /// The delay after `failures` consecutive failures (at least one): half of it is fixed, half is
     /// random.
     pub(crate) fn after(self, failures: u32) -> Duration {
+        draw(
+            self.range_after(failures),
+            &mut Rng::with_seed(fastrand::u64(..)),
+        )
+    }
+
+    /// The range from which [`Backoff::after`] draws.
+    pub(crate) fn range_after(self, failures: u32) -> Range<Duration> {
         let doublings = failures.saturating_sub(1).min(16);
-        self.jitter(self.min.saturating_mul(1 << doublings))
+        self.range(self.min.saturating_mul(1 << doublings))
     }
 
-    /// The delay that doubling has reached after `time`, however many callers have failed in it.
-    pub(crate) fn after_failing_for(self, time: Duration) -> Duration {
-        self.jitter(self.min + time * 4 / 3)
+    /// The range that doubling has reached after `time`, however many callers have failed in it.
+    pub(crate) fn range_after_failing_for(self, time: Duration) -> Range<Duration> {
+        self.range(self.min + time * 4 / 3)
     }
 
-    fn jitter(self, full: Duration) -> Duration {
-        full.min(self.max).mul_f64(0.5 + fastrand::f64() / 2.0)
+    fn range(self, full: Duration) -> Range<Duration> {
+        let full = full.min(self.max);
+        full / 2..full
     }
+}
+
+/// A random duration in `range`.
+pub(crate) fn draw(range: Range<Duration>, rng: &mut Rng) -> Duration {
+    range.start + (range.end - range.start).mul_f64(rng.f64())
 }
 
 #[cfg(test)]

@@ -180,6 +180,13 @@ impl ClientBuilder {
         self
     }
 
+    /// Whether a client with a session keeps a spare connection to a second member, as it does by
+    /// default. Turn it off for a proxy with a connection limit. A failover then needs a handshake.
+    pub fn spare_connection(mut self, is_kept: bool) -> ClientBuilder {
+        self.extras.has_no_spare = !is_kept;
+        self
+    }
+
     /// Runs the background tasks on the I/O thread of the bindings.
     #[doc(hidden)]
     pub fn executor(mut self, executor: Executor) -> ClientBuilder {

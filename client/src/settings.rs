@@ -39,6 +39,7 @@ pub(crate) struct Extras {
     pub pem: Pem,
     pub profile: Option<LiveProfile>,
     pub executor: Option<Executor>,
+    pub has_no_spare: bool,
 }
 
 /// How calls identify their user, unless the client certificate does.

@@ -26,8 +26,10 @@
 //! # Invariants
 //!
 //! - A call is retried only if it cannot have run, or is safe to repeat.
-//! - Only `classification` interprets a failure, and only `policy` decides where and when to
-//!   dial for a call or a stream.
+//! - Only `classification` decides whether a call may have been applied. A refusal that shows that
+//!   it was not may also send it again, to the same or another cluster (`calls/attempts.rs`).
+//! - Only `policy` chooses an address. `balancer/overflow.rs` and `balancer/second.rs` add
+//!   connections to the active one.
 //!
 //! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore
 //! a boxed future, and only converting messages is generic.
@@ -65,7 +67,8 @@ pub(crate) use grpc::failure::Failure;
 use grpc::frame;
 pub(crate) use grpc::frame::DEMOTED;
 pub(crate) use grpc::rpc::{self, Effect, Rpc};
-pub(crate) use policy::{HEDGE_DELAY, Need};
+pub(crate) use policy::timing::SESSION_RETRY_DELAY;
+pub(crate) use policy::{Hedge, Need};
 pub(crate) use transport::http1;
 #[cfg(all(test, unix))]
 pub(crate) use transport::in_memory;
@@ -124,8 +127,8 @@ impl Channel {
     pub(crate) fn new(settings: &Settings) -> Result<Channel> {
         let identity = Identity::new(settings)?;
         let probing = identity.clone();
-        let prober = Box::new(move |balancer, connection| -> Boxed<'static, _> {
-            Box::pin(Channel::on(balancer, probing.clone()).probe(connection))
+        let prober = Box::new(move |balancer, connection, proof| -> Boxed<'static, _> {
+            Box::pin(Channel::on(balancer, probing.clone()).probe(connection, proof))
         });
         let balancer = Arc::new(Balancer::new(settings, prober)?);
         warn_of_plain_text(settings);

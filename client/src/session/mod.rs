@@ -15,9 +15,9 @@
 //!
 //! 1. `shared` finds the session for a TTL, or grants a lease and starts its `task`. Each user
 //!    holds a `SessionHandle`.
-//! 2. `renewal` sends the keepalives of many leases on one stream. If a response takes a fifth of
-//!    the lease's remaining time, `renewal_link` repeats the request on a new connection, and keeps
-//!    the stream that responds first.
+//! 2. `renewal` sends the keepalives of many leases on one stream. If a response is late,
+//!    `renewal_link` repeats the request on the spare connection or a new one, and keeps the stream
+//!    that responds first. `channel/policy/hedging.rs` decides when it is late.
 //! 3. `lease_validity` derives the state from the last confirmed renewal, so guards check it
 //!    without a request.
 //! 4. When the last handle is dropped, the task revokes the lease.

@@ -69,7 +69,11 @@ impl KeepaliveStreams {
             lease: validity.lease(),
         };
         let next = validity.counts_from().after(interval(validity.ttl()));
-        let order = Order::KeepAlive(LeaseEntry { validity, next });
+        let order = Order::KeepAlive(LeaseEntry {
+            validity,
+            next,
+            scheduled: next,
+        });
         let _ = guard.orders.send(order);
         guard
     }
@@ -110,6 +114,28 @@ struct LeaseEntry {
     validity: Arc<LeaseValidity>,
     /// When the next renewal is due. Only a response moves it on.
     next: BootInstant,
+    /// The same, before anything brought it forward.
+    scheduled: BootInstant,
+}
+
+impl LeaseEntry {
+    /// Schedules the next renewal after a response.
+    ///
+    /// etcd's gRPC proxy responds only once in each third of the TTL. Renewals would drift against that
+    /// schedule until each waits for most of it. So the interval counts from a response that comes
+    /// slightly after its renewal was due. A later one leaves no time for that.
+    /// Check: `a_proxy_that_renews_leases_on_its_own_schedule`.
+    fn schedule(&mut self, now: BootInstant) {
+        let ttl = self.validity.ttl();
+        let is_slightly_late = self.scheduled < now && now < self.scheduled.after(ttl / 10);
+        let start = if is_slightly_late {
+            now
+        } else {
+            self.validity.counts_from()
+        };
+        self.scheduled = start.after(interval(ttl));
+        self.next = self.scheduled;
+    }
 }
 
 impl Drop for LeaseEntry {
@@ -246,7 +272,7 @@ impl Task {
             entry
                 .validity
                 .renewed(sent, ttl, response.header.into(), now);
-            entry.next = entry.validity.counts_from().after(interval(ttl));
+            entry.schedule(now);
             entry.next
         }
     }

@@ -22,7 +22,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
 use crate::backoff::ATTEMPTS;
-use crate::channel::{Boxed, Channel, HEDGE_DELAY, Pacer, Receiver, Replacement, Sender, rpc};
+use crate::channel::{
+    Boxed, Channel, Hedge, Pacer, Receiver, Replacement, SESSION_RETRY_DELAY, Sender, rpc,
+};
 use crate::error::{Error, Result};
 use crate::options::CallOptions;
 
@@ -62,7 +64,13 @@ pub(super) struct PendingRenewal {
     pub sent: BootInstant,
     /// The highest revision seen before it was sent. A server at a lower revision has lost data.
     pub revision: i64,
-    late_from: BootInstant,
+    hedge: Hedge,
+}
+
+impl PendingRenewal {
+    fn late_from(&self) -> BootInstant {
+        self.sent.after(self.hedge.delay)
+    }
 }
 
 /// What has happened on a link.
@@ -77,7 +85,7 @@ pub(super) enum Event {
 impl Link {
     pub(super) fn new(channel: Channel, options: CallOptions) -> Link {
         Link {
-            pacer: Pacer::new(ATTEMPTS.at_most(2 * HEDGE_DELAY)),
+            pacer: Pacer::new(ATTEMPTS.at_most(SESSION_RETRY_DELAY)),
             channel,
             options,
             current: Current::Closed(None),
@@ -125,7 +133,7 @@ impl Link {
         let renewal = PendingRenewal {
             sent: now,
             revision: lease.revision(),
-            late_from: now.after(self.channel.balancer.plan_hedge(remaining)),
+            hedge: self.channel.balancer.hedge(remaining),
         };
         stream.pending.insert(id, renewal);
         stream.sender.send(&LeaseKeepAliveRequest { id });
@@ -133,19 +141,24 @@ impl Link {
 
     /// When an unconfirmed renewal makes the stream late.
     pub(super) fn late_from(&self) -> Option<BootInstant> {
+        self.first_late().map(PendingRenewal::late_from)
+    }
+
+    fn first_late(&self) -> Option<&PendingRenewal> {
         let Current::Open(stream, _) = &self.current else {
             return None;
         };
-        stream.pending.values().map(|it| it.late_from).min()
+        stream.pending.values().min_by_key(|it| it.late_from())
     }
 
     /// Sets a late stream aside and ejects its endpoint.
     pub(super) fn replace_late_stream(&mut self, now: BootInstant) {
-        if self.late_from().is_some_and(|from| from <= now)
+        let late = self.first_late().filter(|it| it.late_from() <= now);
+        if let Some(hedge) = late.map(|it| it.hedge)
             && let Current::Open(stream, _) =
                 std::mem::replace(&mut self.current, Current::Closed(None))
         {
-            stream.receiver.eject_endpoint();
+            stream.receiver.record_late_renewal(hedge);
             self.late.truncate(MAX_LATE_STREAMS - 1);
             self.late.push(*stream);
         }
@@ -156,7 +169,6 @@ impl Link {
         // This comes first, so that no further stream is opened on the connection that has recovered.
         if let Some(index) = self.late.iter().position(|it| it.pending.is_empty()) {
             let stream = std::mem::take(&mut self.late).swap_remove(index);
-            stream.receiver.reinstate_endpoint();
             return self.adopt(stream);
         }
         poll_fn(|context| match self.poll_current(context) {
@@ -221,7 +233,7 @@ impl Stream {
 
     /// Opens streams on the replacement until one responds. A member that refuses is ejected.
     async fn successor(channel: Channel, options: CallOptions, replacement: Replacement) -> Stream {
-        let mut pacer = Pacer::new(ATTEMPTS.at_most(2 * HEDGE_DELAY));
+        let mut pacer = Pacer::new(ATTEMPTS.at_most(SESSION_RETRY_DELAY));
         loop {
             replacement.better().await;
             let tested = timeout(options.deadline, async {

@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::outage::Success;
 use super::{Balancer, BalancerState, Task};
-use crate::channel::policy::{Action, Closure, Event, Id, PATIENCE, State, Unreachable};
+use crate::channel::policy::timing::PROBE_TIMEOUT;
+use crate::channel::policy::{Action, Closure, Event, Id, Proof, State, Unreachable};
 use crate::channel::transport::connection::{Connection, Head};
 use crate::channel::{Address, Failure};
 use crate::mutex::MutexGuard;
@@ -32,7 +33,7 @@ impl Balancer {
             return;
         }
         let before = state.policy.active();
-        let may_end_turn = matches!(event, Event::Tick | Event::DialFailed(..));
+        let may_end_attempt = matches!(event, Event::Tick | Event::DialFailed(..));
 
         let closed = |it: &Arc<Connection>| Some(Event::Closed(it.id, it.state().closure?));
         let mut events = Vec::from_iter(state.connections.values().filter_map(closed));
@@ -41,7 +42,7 @@ impl Balancer {
             Event::Failed(..) => events.push(event),
             _ => events.insert(0, event),
         }
-        let mut overdue = Vec::new();
+        let (mut overdue, mut decisions) = (Vec::new(), Vec::new());
         for event in events {
             for action in state.policy.handle(event, Instant::now()) {
                 let this = Arc::downgrade(self);
@@ -50,9 +51,15 @@ impl Balancer {
                     Action::List => (Id::NONE, self.spawn(self.clone().list())),
                     Action::Dial(id, address) => (id, self.spawn(dial(this, id, address))),
                     Action::Ping(id) => (id, self.spawn(ping(this, connection(id)))),
-                    Action::Probe(id) => (id, self.spawn(probe(this, connection(id)))),
+                    Action::Probe(id, proof) => {
+                        (id, self.spawn(probe(this, connection(id), proof)))
+                    }
                     Action::ReportTimeout(address, cause) => {
                         overdue.push((address, cause));
+                        continue;
+                    }
+                    Action::Explain(address, decision) => {
+                        decisions.push((address, decision));
                         continue;
                     }
                     Action::Close(id) => {
@@ -78,18 +85,21 @@ impl Balancer {
         }
         drop(state);
 
+        for (address, decision) in decisions {
+            tracing::debug!(endpoint = %address, "{decision}");
+        }
         for (address, cause) in overdue {
             let text = format!("no response within {:?}", self.dial_timeout.timeout());
             let error = io::Error::new(io::ErrorKind::TimedOut, text);
             self.record_dial_failure(&address, cause, &error);
         }
-        if has_changed || may_end_turn {
+        if has_changed || may_end_attempt {
             self.changed.notify_waiters();
         }
     }
 
     fn set_timer(self: &Arc<Self>, state: &mut BalancerState) {
-        let (due, timer) = (state.policy.next_tick, &mut state.timer);
+        let (due, timer) = (state.policy.next_tick(), &mut state.timer);
         timer.take_if(|(time, task)| Some(*time) != due || task.0.is_finished());
         if let Some(time) = due.filter(|_| timer.is_none()) {
             let this = Arc::downgrade(self);
@@ -130,7 +140,7 @@ impl Balancer {
         Task(runtime.spawn(task).abort_handle())
     }
 
-    /// Ends a dial. If a connection works, it was only for upkeep, and is no setback.
+    /// Ends a dial. If a connection works, it was only for a probe, and is no setback.
     pub(super) fn fail_dial(self: &Arc<Self>, id: Id, cause: Unreachable, error: &io::Error) {
         let address = self.read(|it| it.dialled(id).cloned());
         self.handle(Event::DialFailed(id, cause));
@@ -180,26 +190,37 @@ async fn dial(this: Weak<Balancer>, id: Id, endpoint: Address) -> Option<()> {
     balancer.prefetch_hosts();
     drop(balancer);
 
-    activity.closed().await;
-    tell(&this, Event::Tick)
+    loop {
+        tokio::select! {
+            () = activity.closed() => return tell(&this, Event::Tick),
+            () = activity.unacknowledged.notified() => tell(&this, Event::Unacknowledged(id))?,
+        }
+    }
 }
 
 /// Any response to a health check counts, even an error. An HTTP/2 ping would not do, because etcd
 /// closes connections that ping while they are idle.
 async fn ping(this: Weak<Balancer>, connection: Arc<Connection>) -> Option<()> {
     let head = Head::new("/grpc.health.v1.Health/Check", false);
-    match timeout(PATIENCE, connection.ask(&head)).await {
+    match timeout(PROBE_TIMEOUT, connection.ask(&head)).await {
         Ok(Ok(_) | Err(Failure::Status(..))) => tell(&this, Event::Ponged(connection.id)),
         _ => tell(&this, Event::Closed(connection.id, Closure::Broken)),
     }
 }
 
 /// The connection is marked at once, so that the mark is cleared if it becomes the active one.
-fn probe(this: Weak<Balancer>, connection: Arc<Connection>) -> impl Future<Output = Option<()>> {
+fn probe(
+    this: Weak<Balancer>,
+    connection: Arc<Connection>,
+    proof: Proof,
+) -> impl Future<Output = Option<()>> {
     connection.state().is_spare = true;
     async move {
         let (balancer, id) = (this.upgrade()?, connection.id);
-        let probe = timeout(PATIENCE, (balancer.prober)(balancer.clone(), connection));
+        let probe = timeout(
+            PROBE_TIMEOUT,
+            (balancer.prober)(balancer.clone(), connection, proof),
+        );
         tell(&this, Event::Probed(id, probe.await.ok()?))
     }
 }

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use fastrand::Rng;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -25,7 +26,9 @@ use self::outage::{Setback, Streak};
 use self::second::Callers;
 use super::endpoint::{seeds::Seeds, srv::Srv};
 use super::grpc::routes::Routes;
-use super::policy::{Endpoints, Event, Fault, Id, Need, Policy, Probe, STABLE_AGE, State};
+use super::policy::{
+    Endpoints, Event, Fault, Hedge, Id, Need, Policy, PolicyOptions, Probe, Proof, State,
+};
 use super::task::{Task, until};
 use super::transport::{connection::Connection, dial::Dialler};
 use super::{Address, Boxed, Failure};
@@ -39,7 +42,7 @@ use crate::telemetry::{self, ConnectionEvent};
 
 /// Probes a connection. The balancer cannot do that by itself, because it may need a login.
 pub(super) type Prober =
-    Box<dyn Fn(Arc<Balancer>, Arc<Connection>) -> Boxed<'static, Probe> + Send + Sync>;
+    Box<dyn Fn(Arc<Balancer>, Arc<Connection>, Proof) -> Boxed<'static, Probe> + Send + Sync>;
 
 pub(crate) struct Balancer {
     state: Mutex<BalancerState>,
@@ -107,8 +110,12 @@ impl Balancer {
     /// `InvalidArgument`: an endpoint or a certificate is not valid, or there is no endpoint.
     pub(super) fn new(settings: &Settings, prober: Prober) -> Result<Balancer> {
         let seeds = Seeds::parse(&settings.endpoints)?;
+        let options = PolicyOptions {
+            dial_timeout: settings.dial,
+            keeps_spare: !settings.extras.has_no_spare,
+        };
         let state = BalancerState {
-            policy: Policy::new(seeds.addresses.clone(), settings.dial, Instant::now()),
+            policy: Policy::new(seeds.addresses.clone(), options, new_rng(), Instant::now()),
             connections: BTreeMap::new(),
             tasks: Vec::new(),
             timer: None,
@@ -220,7 +227,7 @@ impl Balancer {
                 gives_up(&state, streak).then(|| Err(Failure::Unreachable(streak.cause.clone())))
             })
         };
-        let pause = self.read(|it| it.pause(need));
+        let pause = self.state.lock().policy.draw_pause(need);
         if !pause.is_zero()
             && let Ok(result) = timeout(pause, until(&self.changed, || check(false))).await
         {
@@ -240,13 +247,7 @@ impl Balancer {
 
     /// Reports a fault. Those of the other calls that have run alongside add nothing.
     pub(super) fn eject(self: &Arc<Self>, connection: &Arc<Connection>, fault: Fault, cause: &str) {
-        if std::mem::replace(&mut connection.state().is_ejected, true) {
-            return;
-        }
-        if connection.is_retired() {
-            if fault == Fault::Failed && connection.established.elapsed() >= STABLE_AGE {
-                self.handle(Event::Stopped);
-            }
+        if std::mem::replace(&mut connection.state().is_ejected, true) || connection.is_retired() {
             return;
         }
 
@@ -285,15 +286,14 @@ impl Balancer {
     }
 
     /// A number that stays the same for as long as `connection` is the active one.
-    pub(super) fn tenure(&self, connection: &Arc<Connection>) -> Option<u64> {
+    pub(super) fn generation(&self, connection: &Arc<Connection>) -> Option<u64> {
         let state = self.state.lock();
         Arc::ptr_eq(state.active()?, connection).then_some(state.moves)
     }
 
-    /// See [`Policy::plan_hedge`].
-    pub(crate) fn plan_hedge(&self, remaining: Duration) -> Duration {
-        let policy = &mut self.state.lock().policy;
-        policy.plan_hedge(remaining, Instant::now())
+    /// See [`Policy::hedge`].
+    pub(crate) fn hedge(&self, remaining: Duration) -> Hedge {
+        self.read(|it| it.hedge(remaining, Instant::now()))
     }
 
     /// Refuses all later calls. Open streams continue.
@@ -310,6 +310,13 @@ impl Balancer {
     pub(crate) fn is_closed(&self) -> bool {
         self.state.lock().closed.is_some()
     }
+}
+
+/// The children of a fork inherit the state of the thread's generator, and must not all make the same
+/// choices. A simulation must depend only on its seed.
+fn new_rng() -> Rng {
+    let process = if cfg!(test) { 0 } else { std::process::id() };
+    Rng::with_seed(fastrand::u64(..) ^ u64::from(process))
 }
 
 impl BalancerState {

@@ -5,12 +5,13 @@
 //! connection, and then *overflow connections* to the same address.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 use super::{Balancer, Connection, Failure};
-use crate::channel::policy::{Fault, HEDGE_DELAY, Id, Need, PATIENCE};
+use crate::channel::policy::{Fault, Id, Need};
 use crate::channel::transport::activity::Counted;
 
 /// Room for one streaming call on a connection, until it is dropped.
@@ -19,6 +20,10 @@ type Slot = (Arc<Connection>, Counted);
 /// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit
 /// of open files.
 const MAX_OVERFLOW_CONNECTIONS: usize = 256;
+/// Limits the dial of an overflow connection. The member has just served, so it is probably only busy.
+const OVERFLOW_DIAL_TIMEOUT: Duration = Duration::from_secs(14);
+/// The pause after such a dial has failed.
+const OVERFLOW_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 impl Balancer {
     /// Like [`Balancer::connection`], with room for a stream.
@@ -72,13 +77,17 @@ fn reserve(connection: &Arc<Connection>, limit: usize) -> Option<Slot> {
 
 async fn dial(balancer: Weak<Balancer>, active: Arc<Connection>) -> Option<()> {
     let dialler = balancer.upgrade()?.dialler.clone();
-    let dialled = timeout(PATIENCE, dialler.dial(Id::NONE, &active.address, || ())).await;
+    let dialled = timeout(
+        OVERFLOW_DIAL_TIMEOUT,
+        dialler.dial(Id::NONE, &active.address, || ()),
+    )
+    .await;
     let dialled = dialled.unwrap_or_else(|elapsed| Err(elapsed.into()));
     let balancer = balancer.upgrade()?;
     if let Err(error) = &dialled {
         // Another member may have room.
         balancer.eject(&active, Fault::Failed, &error.to_string());
-        sleep(HEDGE_DELAY).await;
+        sleep(OVERFLOW_RETRY_DELAY).await;
     }
 
     let mut state = balancer.state.lock();

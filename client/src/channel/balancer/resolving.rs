@@ -13,10 +13,13 @@ use tokio::time::{sleep, timeout};
 use super::lookups::{Answer, Fallback};
 use super::outage::Setback;
 use super::{Address, Balancer, Seeds, Srv};
-use crate::channel::policy::{Closure, Event, Id, STABLE_AGE, Unreachable};
+use crate::channel::policy::{Closure, Event, Id, Unreachable};
 use crate::deadline::capped;
 use crate::options::DIAL_TIMEOUT;
 use crate::settings::DialTimeout;
+
+/// From the first connection to the lookups of the other endpoints. A short command has ended by then.
+const PREFETCH_DELAY: Duration = Duration::from_secs(1);
 
 impl Balancer {
     /// The current endpoints, as text.
@@ -115,7 +118,9 @@ impl Balancer {
 
     /// How long a resolver may take before its last answer is used.
     fn patience(&self) -> Duration {
-        let longest = self.read(|it| it.session_pace()).unwrap_or(DIAL_TIMEOUT);
+        let longest = self
+            .read(|it| it.session_retry_delay())
+            .unwrap_or(DIAL_TIMEOUT);
         longest.min(self.dial_timeout.timeout() / 2)
     }
 
@@ -162,7 +167,6 @@ impl Balancer {
     }
 
     /// Looks up the endpoints that were never dialled, so that a failover does not depend on DNS.
-    /// A short command has ended before that.
     pub(super) fn prefetch_hosts(&self) {
         let unresolved = |it: &Address| it.host_name().filter(|_| it.resolved.is_none());
         let hosts: Vec<_> =
@@ -170,7 +174,7 @@ impl Balancer {
         for host in hosts {
             let lookups = Arc::downgrade(&self.lookups);
             self.tasks.spawn(async move {
-                sleep(STABLE_AGE).await;
+                sleep(PREFETCH_DELAY).await;
                 lookups.upgrade()?.host(host, Duration::ZERO).await.ok()
             });
         }

@@ -52,7 +52,7 @@ impl Channel {
     ) -> Result<Bytes, Failure> {
         // Renewals may be waiting for a login, which is as safe to repeat as they are.
         let is_urgent = head.path == rpc::AUTHENTICATE.path
-            && self.balancer.read(|it| it.login_budget().is_some());
+            && self.balancer.read(|it| it.login_hedge_delay().is_some());
         let need = if is_urgent { Need::Renewal } else { Need::Call };
         loop {
             // A member that cannot serve other calls may serve this one, above all a local read.

@@ -54,11 +54,18 @@ impl Balancer {
 }
 
 impl Channel {
-    /// Makes a call that needs no permission, and that only a healthy member of a primary serves.
-    pub(in crate::channel) async fn probe(self, connection: Arc<Connection>) -> Probe {
-        let member = match self.ask(&connection, rpc::LEASE_TIME_TO_LIVE.path).await {
+    /// Makes a call that needs no permission, and that only a member with a leader serves.
+    pub(in crate::channel) async fn probe(
+        self,
+        connection: Arc<Connection>,
+        proof: Proof,
+    ) -> Probe {
+        let path = match proof {
+            Proof::IsPrimary => rpc::LEASE_TIME_TO_LIVE.path,
+            Proof::HasLeader | Proof::Responds => rpc::MEMBER_LIST.path,
+        };
+        let member = match self.ask(&connection, path).await {
             Ok(response) => member_of(response),
-            Err(failure) if failure.is_refused_by_role() => return Probe::WrongCluster,
             Err(_) => return Probe::Failed,
         };
         if member == self.balancer.read(Policy::active_member) {

@@ -12,7 +12,8 @@ use tonic::Code;
 
 use super::attempts::Attempt;
 use super::auth::{Auth, Identity, Token, Trust};
-use crate::channel::policy::{HEDGE_DELAY, Policy};
+use crate::channel::policy::Policy;
+use crate::channel::policy::timing::MIN_HEDGE_DELAY;
 use crate::channel::transport::connection::Head;
 use crate::channel::{Channel, Exchange, Failure, frame, rpc};
 use crate::mutex::Mutex;
@@ -146,16 +147,16 @@ impl Channel {
     /// Repeats a slow login while a lease waits for it, because a gRPC proxy may have given it to a
     /// silent member.
     async fn hedge_login(&self, head: &Head, message: &Bytes) -> Result<Bytes, Failure> {
-        let budget = || self.balancer.read(Policy::login_budget);
-        sleep(budget().unwrap_or(HEDGE_DELAY)).await;
+        let delay = || self.balancer.read(Policy::login_hedge_delay);
+        sleep(delay().unwrap_or(MIN_HEDGE_DELAY)).await;
         loop {
-            let Some(budget) = budget() else {
-                sleep(HEDGE_DELAY).await;
+            let Some(delay) = delay() else {
+                sleep(MIN_HEDGE_DELAY).await;
                 continue;
             };
             let mut attempt = Attempt::default();
             let login = self.attempts(head, rpc::AUTHENTICATE.effect, message, &mut attempt);
-            if let Ok(response) = timeout(budget, login).await {
+            if let Ok(response) = timeout(delay, login).await {
                 return response;
             }
         }

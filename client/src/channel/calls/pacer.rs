@@ -6,7 +6,7 @@
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
-use crate::channel::policy::STABLE_AGE;
+use crate::channel::policy::timing::STABLE_AGE;
 
 /// Paces the attempts to open one stream.
 #[derive(Debug)]

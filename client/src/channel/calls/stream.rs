@@ -13,13 +13,17 @@ use tokio::time::{Instant, sleep, timeout};
 use super::attempts::Attempt;
 use super::auth::{Token, Trust};
 use crate::channel::grpc::classification::Classification;
-use crate::channel::policy::{Event, Fault, HEDGE_DELAY, Need};
+use crate::channel::policy::{Event, Fault, Hedge, Need};
 use crate::channel::transport::activity::Counted;
 use crate::channel::transport::connection::{Connection, Head, Responses};
 use crate::channel::{Balancer, Boxed, Channel, Effect, Failure, Progress, Rpc, frame, rpc};
 use crate::deadline::capped;
 use crate::error::{Error, Result};
 use crate::options::CallOptions;
+
+/// Streams stay on a retired connection until it is this old. A server that greets with GOAWAY would
+/// otherwise cause a tight loop of dials.
+const MIN_AGE_AT_MOVE: Duration = Duration::from_millis(250);
 
 impl Channel {
     /// Opens a stream, which never changes data. The deadline covers only the wait for a connection;
@@ -64,7 +68,7 @@ impl Channel {
             let incoming = Incoming {
                 responses,
                 balancer: self.balancer.clone(),
-                tenure: self.balancer.tenure(&connection),
+                generation: self.balancer.generation(&connection),
                 connection,
                 progress,
                 head,
@@ -104,8 +108,8 @@ struct Incoming {
     responses: Responses,
     balancer: Arc<Balancer>,
     connection: Arc<Connection>,
-    /// See [`Balancer::tenure`].
-    tenure: Option<u64>,
+    /// See [`Balancer::generation`].
+    generation: Option<u64>,
     progress: Progress,
     head: Head,
     /// Set when the client has a user.
@@ -179,7 +183,8 @@ impl<A> Receiver<A> {
 
     /// Whether all calls since the stream was opened have used its connection.
     pub(crate) fn shares_connection(&self) -> bool {
-        self.0.tenure.is_some() && self.0.tenure == self.0.balancer.tenure(&self.0.connection)
+        self.0.generation.is_some()
+            && self.0.generation == self.0.balancer.generation(&self.0.connection)
     }
 
     /// Whether the rest of the client has moved to another connection.
@@ -218,16 +223,15 @@ impl<A> Receiver<A> {
         }
     }
 
+    /// Like [`Receiver::eject_endpoint`], for a renewal that was not confirmed in time.
+    pub(crate) fn record_late_renewal(&self, hedge: Hedge) {
+        self.0.balancer.handle(Event::RenewalLate(hedge));
+        self.eject_endpoint();
+    }
+
     /// Reports how long the stream's renewals have taken.
     pub(crate) fn record_round_trip(&self, time: Duration) {
         self.0.balancer.handle(Event::Renewed(time));
-    }
-
-    /// Undoes [`Receiver::eject_endpoint`].
-    pub(crate) fn reinstate_endpoint(&self) {
-        self.0
-            .balancer
-            .handle(Event::Recovered(self.0.connection.id));
     }
 
     /// Makes the next stream use another endpoint, because this one works but is the wrong one for
@@ -251,8 +255,7 @@ impl Replacement {
     /// Waits until the old connection is retired, and another one responds.
     pub(crate) async fn required(&self) {
         self.old.activity.retired().await;
-        // Without a pause, a server that greets with GOAWAY would cause a tight loop of dials.
-        sleep(HEDGE_DELAY.saturating_sub(self.old.established.elapsed())).await;
+        sleep(MIN_AGE_AT_MOVE.saturating_sub(self.old.established.elapsed())).await;
         self.balancer.sound_connection(Need::Move).await;
     }
 

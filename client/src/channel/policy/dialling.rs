@@ -1,58 +1,66 @@
 //! Dials while something waits and no open connection works.
 //!
-//! Each dial has a *turn*, after which the next one starts alongside it. An address has one
-//! handshake at a time. A load balancer may have two: the older one waits for a member that is busy,
-//! and the newer one is replaced until it gets past a member that is dead.
+//! After the attempt delay of a dial, the next one starts alongside it. An address has at most two:
+//! the older one waits for a member that is busy, and the newer one is replaced until it gets past a
+//! member or a connection that is dead.
 
-use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::endpoints::Endpoint;
-use super::event::{Action, Closure, Fault, Id, Need, Unreachable};
-use super::{MAX_CONNECTIONS, Open, Policy, SILENT, State};
+use super::Policy;
+use super::connections::{SILENT, State};
+use super::endpoints::{Endpoint, LastDial};
+use super::event::{Action, Id, Need, Proof, Unreachable};
+use super::timing::{
+    BACKOFF_RESET, CONNECT_ATTEMPT_DELAY, MAX_HANDSHAKE_PAUSE, MOVE_ATTEMPT_DELAY,
+    NEW_CONNECTION_PROBATION, SESSION_RETRY_DELAY,
+};
 use crate::backoff::{ATTEMPTS, HANDSHAKES};
 use crate::channel::endpoint::address::Address;
 use crate::deadline::capped;
 use crate::settings::DialTimeout;
 
-/// The turn of a dial that nothing has accepted, which costs no work. RFC 8305 recommends it.
-pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(250);
-/// The wait for a response when nothing is at risk. A member that drains for 30 s has time for two.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(14);
-/// How long an address that has left a dial unanswered comes last. Proxies send GOAWAY every few
-/// seconds under load, and each would otherwise stall the calls for a turn.
-const SILENCE_MEMORY: Duration = Duration::from_secs(60);
 /// One for each member of a large cluster, and one that is replaced.
-const MAX_DIALS: usize = 6;
+pub(super) const MAX_DIALS: usize = 6;
 
 /// Whether the endpoints are recent enough for a dial.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Listing {
+    Expired,
     Requested,
-    ValidUntil(Option<Instant>),
+    ValidUntil(Instant),
 }
 
 impl Listing {
     pub(super) fn expire(&mut self) {
-        if let Listing::ValidUntil(end) = self {
-            *end = None;
+        if *self != Listing::Requested {
+            *self = Listing::Expired;
+        }
+    }
+
+    fn end(self) -> Option<Instant> {
+        match self {
+            Listing::ValidUntil(end) => Some(end),
+            Listing::Expired | Listing::Requested => None,
         }
     }
 }
 
-#[derive(Clone)]
 pub(super) struct Dial {
     pub id: Id,
     pub address: Address,
-    pub stage: Stage,
+    stage: Stage,
     began: Instant,
-    timeouts: u32,
+    /// Its address had had a handshake already.
+    is_repeated: bool,
+    /// When it was last reported as overdue.
+    reported: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+enum Stage {
     LookingUp,
     Connecting,
     Handshaking,
@@ -65,305 +73,288 @@ impl Policy {
     }
 
     pub(super) fn search(&mut self) {
-        let needs_live_connection = self.needs(Need::Call) || self.needs(Need::Move);
-        if self.is_connected() || !(needs_live_connection || self.needs(Need::Renewal)) {
+        if !self.is_searching() {
             return;
         }
-        // Time in which nothing has waited does not add to the backoff.
-        let last_search = self.episode.searched.replace(self.now);
-        if last_search.is_none_or(|it| self.now > it + PATIENCE) {
-            self.episode.began = Some(self.now);
+        // Check: `idle_time_does_not_add_to_the_backoff`.
+        let last_wait = self.failover.last_wait.replace(self.now);
+        if last_wait.is_none_or(|it| self.now > it + BACKOFF_RESET) {
+            (self.failover.began, self.failover.handshakes) = (Some(self.now), 0);
         }
-
-        let has_majority = self.has_majority();
-        if needs_live_connection || has_majority {
+        if !self.is_before(self.probation_end()) {
+            self.suspect_unanswered_spare();
+        }
+        // A renewal tests its connection by itself.
+        if self.needs(Need::Call) || self.needs(Need::Move) {
             self.ping();
         }
-        // If most members cannot serve, no other one can. Only if all of them are silent may the
-        // cause lie with the connections.
-        let responds = |it: &Open| matches!(it.fault(), Some(Fault::NoLeader | Fault::Failed));
-        let lacks_quorum = has_majority && self.open.iter().any(responds);
-        let quorum_lost = self.episode.began.filter(|_| lacks_quorum);
 
-        let trial_end = self.episode.trial_end.filter(|_| !self.open.is_empty());
-        let trial_end = trial_end.max(quorum_lost.map(|it| it + PATIENCE / 2));
-        while self.is_due(self.turn_end())
-            && self.is_due(trial_end)
-            && self.is_listed()
-            && let Some((earliest, address)) = self.next_address()
-            && self.is_due(earliest)
+        while !self.is_before(self.attempt_end())
+            && !self.is_before(self.probation_end())
+            && self.refresh_listing()
+            && let Some(address) =
+                self.choose_address(|policy, it| policy.earliest_dial(it) == Some(policy.now))
         {
-            self.dial(address);
+            self.dial(address, "dialling, because no open connection works");
         }
     }
 
-    /// Whether a client with sessions has suspect connections to most of the listed members.
-    pub(super) fn has_majority(&self) -> bool {
-        let is_suspect = |it: &&Open| it.fault().is_some_and(|it| it != Fault::WrongCluster);
-        let suspects = self.open.iter().filter(is_suspect);
-        let members = HashSet::<_>::from_iter(suspects.filter_map(|it| Some(it.member?.id)));
-        self.session_pace().is_some()
-            && !self.endpoints.may_be_load_balancers()
-            && 2 * members.len() > self.endpoints.names().count()
-    }
-
-    fn ping(&mut self) {
-        let pace = self.session_pace().filter(|_| self.has_majority());
-        let pong_due = pace.map(|it| self.now + it);
-        for open in self.open.iter_mut().filter(|it| !it.is_pinged) {
-            if matches!(open.state, State::Spare | SILENT) {
-                open.is_pinged = true;
-                self.actions.push(Action::Ping(open.id));
-                self.episode.trial_end = self.episode.trial_end.max(pong_due);
-            }
+    /// The times at which [`Policy::search`] may have more to do.
+    pub(super) fn search_times(&self) -> [Option<Instant>; 4] {
+        if !self.is_searching() {
+            return [None; 4];
         }
+        let dials = self
+            .endpoints
+            .all
+            .iter()
+            .filter_map(|it| self.earliest_dial(it));
+        [
+            self.attempt_end(),
+            self.probation_end(),
+            self.listing.end(),
+            dials.min(),
+        ]
     }
 
-    /// When the turn of the newest dial ends.
-    pub(super) fn turn_end(&self) -> Option<Instant> {
-        let dial = self.dials.last()?;
-        let timeout = capped(self.dial_timeout.timeout());
-        // Handshakes that follow a long outage are slow because all clients make them.
-        let delay = dial.began - self.episode.began.unwrap_or(dial.began).min(dial.began);
-        let turn = match (dial.stage, self.session_pace()) {
-            (Stage::LookingUp | Stage::Connecting, _) => HEDGE_DELAY,
-            _ if self.is_only_moving() || failpoint!(WaitForSlowDial) => PATIENCE,
-            (_, Some(pace)) if self.endpoints.may_be_load_balancers() => {
-                (delay / 2).max(pace).max(HEDGE_DELAY).min(timeout)
-            }
-            _ => timeout,
-        };
-        Some(dial.began + turn)
+    pub(super) fn is_searching(&self) -> bool {
+        let waits = [Need::Call, Need::Renewal, Need::Move];
+        !self.is_connected() && waits.into_iter().any(|it| self.needs(it))
     }
 
     fn is_only_moving(&self) -> bool {
         self.needs(Need::Move) && !self.needs(Need::Call) && !self.needs(Need::Renewal)
     }
 
-    /// Whether the endpoints are recent. Otherwise it asks for them.
-    pub(super) fn is_listed(&mut self) -> bool {
-        if let Listing::ValidUntil(end) = self.listing
-            && self.is_due(end)
-        {
+    fn probation_end(&self) -> Option<Instant> {
+        self.failover
+            .probation_end
+            .filter(|_| !self.open.is_empty())
+    }
+
+    /// When the attempt delay of the newest dial ends.
+    fn attempt_end(&self) -> Option<Instant> {
+        let dial = self.dials.last()?;
+        let delay = match dial.stage {
+            Stage::LookingUp | Stage::Connecting => CONNECT_ATTEMPT_DELAY,
+            Stage::Handshaking => self.handshake_attempt_delay(),
+        };
+        Some(dial.began + delay)
+    }
+
+    fn handshake_attempt_delay(&self) -> Duration {
+        let timeout = capped(self.options.dial_timeout.timeout());
+        let has_silent_connection = self.open.iter().any(|it| it.state == SILENT);
+        if self.is_only_moving() || failpoint!(WaitForSlowDial) {
+            // Check: `a_drain_costs_one_dial_however_slow`.
+            MOVE_ATTEMPT_DELAY
+        } else if !self.has_session() {
+            // Check: `the_first_connection_gets_past_a_dead_member`.
+            timeout
+        } else if has_silent_connection && self.endpoints.may_be_load_balancers() {
+            // The handshake has probably met the same silent member.
+            // Checks: `a_holder_without_a_spare_gets_past`; for the guess, `bench` without a quorum.
+            self.scaled(SESSION_RETRY_DELAY).min(timeout)
+        } else {
+            // It is probably slow because all holders make one. Check: `generated`.
+            self.doubled(timeout).max(timeout)
+        }
+    }
+
+    /// Doubles a pause for each handshake of this failover after the first.
+    fn doubled(&self, pause: Duration) -> Duration {
+        let factor = 2_u32.saturating_pow(self.failover.handshakes.saturating_sub(1));
+        pause.saturating_mul(factor).min(MAX_HANDSHAKE_PAUSE)
+    }
+
+    /// Asks for the endpoints unless they are recent. Returns whether they are.
+    pub(super) fn refresh_listing(&mut self) -> bool {
+        let is_recent = self.is_before(self.listing.end());
+        if !is_recent && self.listing != Listing::Requested {
             self.listing = Listing::Requested;
             self.actions.push(Action::List);
         }
-        !matches!(self.listing, Listing::Requested)
+        is_recent
     }
 
     pub(super) fn listed(&mut self, addresses: Vec<Address>) {
         self.endpoints.replace(addresses);
-        self.listing = Listing::ValidUntil(Some(self.after_backoff()));
+        self.listing = Listing::ValidUntil(self.now + self.draw_retry_delay());
     }
 
-    fn after_backoff(&self) -> Instant {
-        self.now + self.backoff().after_failing_for(self.episode_age())
-    }
-
-    /// The best of the addresses that can be dialled first, and when that is.
-    fn next_address(&self) -> Option<(Instant, Address)> {
-        let all = self.endpoints.all.iter();
-        let candidates = all.filter_map(|it| Some((self.earliest_dial(it)?, it)));
-        let (earliest, best) = candidates.min_by_key(|(time, it)| (*time, self.preference(it)))?;
-        Some((earliest, best.address.clone()))
-    }
-
-    /// The lowest is dialled first.
-    fn preference(&self, Endpoint { address, record }: &Endpoint) -> impl Ord {
-        let is_silent = record.unanswered.map(|it| it + SILENCE_MEMORY) > Some(self.now);
-        let was_left = match &self.episode.left {
-            Some((left, Closure::Idle)) => -likeness(left, address),
-            Some((left, _)) => likeness(left, address),
-            None => 0,
+    /// When the backoffs allow a dial. `None` while the name of `endpoint` is being looked up.
+    fn earliest_dial(&self, endpoint: &Endpoint) -> Option<Instant> {
+        let is_lookup = |it: &Dial| {
+            it.stage == Stage::LookingUp && it.address.is_same_endpoint(&endpoint.address)
         };
-        (
-            record.tried,
-            self.likeness_to_open(address),
-            is_silent || record.is_wrong_cluster,
-            self.endpoints.tried_in_family(address),
-            self.endpoints.is_other_family(address),
-            was_left,
-            !record.has_drained,
-            fastrand::u32(..),
-        )
-    }
-
-    /// `None` while a running dial is in the way.
-    fn earliest_dial(&self, Endpoint { address, record }: &Endpoint) -> Option<Instant> {
-        let is_member = !self.endpoints.may_be_load_balancers();
-        let is_in_the_way = |it: &Dial| match it.stage {
-            Stage::LookingUp => it.address.is_same_endpoint(address),
-            Stage::Connecting => false,
-            Stage::Handshaking => is_member && it.address == *address,
-        };
-        if self.dials.iter().any(is_in_the_way) {
+        if self.dials.iter().any(is_lookup) {
             return None;
         }
 
-        // Another connection to a member that responds helps only if its name has moved.
-        let mut responding = self.open.iter().filter(|it| it.state != SILENT);
-        let is_duplicate = is_member && responding.any(|it| it.address.is_same_endpoint(address));
-        let is_pointless = is_duplicate && !record.is_wrong_cluster;
-        let (episode, is_redial) = (&self.episode, record.has_accepted || is_duplicate);
+        let is_repeated = endpoint.record.has_accepted;
         let limits = [
-            record.tried.map(|(_, pause_end)| pause_end),
-            episode.redial_from.filter(|_| is_redial),
-            episode
-                .began
-                .filter(|_| is_pointless)
-                .map(|it| it + PATIENCE),
+            endpoint.record.last_dial.map(|it| it.backoff_end),
+            self.failover.handshake_backoff_end.filter(|_| is_repeated),
         ];
-        limits.into_iter().flatten().chain([self.now]).max()
+        Some(limits.into_iter().flatten().fold(self.now, Instant::max))
     }
 
-    pub(super) fn likeness_to_open(&self, address: &Address) -> i8 {
-        self.open
-            .iter()
-            .map(|it| likeness(&it.address, address))
-            .sum()
-    }
-
-    pub(super) fn dial(&mut self, address: Address) -> Id {
+    pub(super) fn dial(&mut self, address: Address, reason: &'static str) -> Id {
         let second = self.dials.iter().filter(|it| it.address == address).nth(1);
         let replaced = second.or(self.dials.get(MAX_DIALS - 1)).map(|it| it.id);
         self.cancel_dials(|it| Some(it.id) == replaced);
-        let (now, pause_end) = (self.now, self.after_backoff());
+
+        let began = self.now;
+        let backoff_end = began + self.draw_retry_delay();
         self.endpoints.update(&address, |it| {
-            (it.tried, it.unanswered) = (Some((now, pause_end)), Some(now));
+            it.last_dial = Some(LastDial { began, backoff_end });
+            it.unanswered = Some(began);
         });
 
         self.last_id.0 += 1;
+        self.explain(&address, reason);
         self.actions
             .push(Action::Dial(self.last_id, address.clone()));
         self.dials.push(Dial {
             id: self.last_id,
-            stage: address
-                .host_name()
-                .map_or(Stage::Connecting, |_| Stage::LookingUp),
+            stage: match address.host_name() {
+                Some(_) => Stage::LookingUp,
+                None => Stage::Connecting,
+            },
             address,
-            began: now,
-            timeouts: 0,
+            began,
+            is_repeated: false,
+            reported: None,
         });
         self.last_id
     }
 
-    pub(super) fn resolved(&mut self, id: Id, found: &[SocketAddr]) -> Option<()> {
-        let dial = self.dials.iter_mut().find(|it| it.id == id)?;
-        dial.address = self.endpoints.resolve(&dial.address, found);
+    pub(super) fn resolved(&mut self, index: usize, found: &[SocketAddr]) {
+        let dial = &mut self.dials[index];
+        dial.address = self.endpoints.resolve(&dial.address, found, &mut self.rng);
         dial.stage = Stage::Connecting;
         // Only a timeout that the user has chosen includes the lookup.
-        if self.dial_timeout == DialTimeout::Default {
+        if self.options.dial_timeout == DialTimeout::Default {
             dial.began = self.now;
         }
-        Some(())
     }
 
-    pub(super) fn accepted(&mut self, id: Id) -> Option<()> {
-        let dial = self.dials.iter_mut().find(|it| it.id == id)?;
-        dial.stage = Stage::Handshaking;
-        let address = dial.address.clone();
+    pub(super) fn accepted(&mut self, index: usize) {
+        self.dials[index].stage = Stage::Handshaking;
+        let address = self.dials[index].address.clone();
+        self.dials[index].is_repeated = self.endpoints.record(&address).has_accepted;
+        self.failover.handshakes += 1;
         self.endpoints.update(&address, |it| it.has_accepted = true);
-        self.episode.redial_from =
-            Some(self.now + HANDSHAKES.after_failing_for(self.episode_age() / 2));
-        if !self.endpoints.may_be_load_balancers() {
-            self.cancel_dials(|it| it.address == address && it.id != id);
-        }
-        Some(())
+
+        // Check: `generated`.
+        let backoff = self.draw(HANDSHAKES.range_after(self.failover.handshakes));
+        self.failover.handshake_backoff_end = Some(self.now + backoff);
     }
 
-    pub(super) fn dial_failed(&mut self, id: Id, cause: Unreachable) -> Option<()> {
-        let (address, counts) = (self.dialled(id)?.clone(), !self.is_connected());
-        self.cancel_dials(|it| it.id == id);
-        // A proxy without members accepts a dial and closes it, which is as cheap as a closed port.
+    pub(super) fn dial_failed(&mut self, index: usize, cause: Unreachable) {
+        let Dial {
+            id, address, stage, ..
+        } = self.dials.remove(index);
+        self.actions.push(Action::Close(id));
+        if stage == Stage::Handshaking {
+            self.failover.handshakes = self.failover.handshakes.saturating_sub(1);
+        }
+        let was_needed = !self.is_connected();
         self.endpoints.update(&address, |it| {
-            (it.has_accepted, it.unreachable) = (false, counts.then_some(cause));
+            // A proxy without members accepts a dial and closes it, which is as cheap as a closed port.
+            // Check: `generated`.
+            it.has_accepted = false;
+            it.unreachable = was_needed.then_some(cause);
             it.unanswered.take_if(|_| cause != Unreachable::NoRoute);
         });
-        Some(())
     }
 
-    pub(super) fn connected(&mut self, id: Id) -> Option<()> {
-        let Dial { address, .. } = self.dials.extract_if(.., |it| it.id == id).next()?;
-        self.endpoints.connected(&address);
-        // It replaces one that refuses, unless that may be the spare of a session.
-        let is_replaced = |it: &Open| {
-            it.address == address
-                && it.fault().is_some_and(|it| it != Fault::Silent)
-                && (it.member.is_none() || self.session_pace().is_none())
-        };
-        if let Some(index) = self.open.iter().position(is_replaced) {
-            self.close(index);
-        } else if self.open.len() == MAX_CONNECTIONS {
-            let oldest =
-                (self.is_connected().into()..MAX_CONNECTIONS).min_by_key(|it| self.open[*it].id);
-            self.close(oldest?);
-        }
-        let is_standby = |it: &Endpoint| it.address == address && it.record.is_wrong_cluster;
-        let is_standby = self.endpoints.all.iter().any(is_standby);
-        self.open.push(Open {
+    pub(super) fn connected(&mut self, index: usize) {
+        let Dial {
             id,
             address,
-            member: None,
-            state: State::Spare,
-            since: self.now,
-            is_pinged: false,
-        });
-        if self.upkeep.has_dialled(id) {
-            self.actions.push(Action::Probe(id));
-            return Some(());
+            is_repeated,
+            ..
+        } = self.dials.remove(index);
+        self.endpoints.connected(&address);
+        self.add(id, address);
+        if self.probing.has_dialled(id) {
+            self.actions.push(Action::Probe(id, Proof::IsPrimary));
+            return;
         }
 
         self.activate(self.open.len() - 1, State::Ready);
-        let trial = match self.session_pace() {
-            Some(_) if !self.endpoints.may_be_load_balancers() => self.trial(),
-            _ => ATTEMPTS.after_failing_for(self.episode_age()),
-        };
-        self.episode.trial_end = Some(self.now + trial);
-        // An idle standby connects sooner than a busy primary, whose handshake must not start again.
-        self.cancel_dials(|_| !is_standby);
-        Some(())
+        let probation = self.draw_new_connection_probation();
+        self.failover.probation_end = Some(self.now + probation);
+        // An address that has failed before gives no reason to give up the others.
+        // Check: `one_round_in_any_order`.
+        self.cancel_dials(|_| !is_repeated);
+    }
+
+    fn draw_new_connection_probation(&mut self) -> Duration {
+        if self.has_session() && !self.endpoints.may_be_load_balancers() {
+            // If it fails too, the cause is probably an election, which no dial shortens.
+            // Check: `without_a_leader_dials_back_off`.
+            let probation = self.draw_scaled(NEW_CONNECTION_PROBATION);
+            self.doubled(probation)
+        } else {
+            // Checks: `generated`; for the guess, `behind_a_load_balancer_refusing_connections`.
+            self.draw_backoff(ATTEMPTS)
+        }
     }
 
     /// Only a dial reaches another cluster, and handshakes with this one cost the primary nothing.
+    /// Check: `a_holder_reaches_a_promoted_site`.
     pub(super) fn met_wrong_cluster(&mut self, index: usize) {
         self.endpoints
             .update(&self.open[index].address, |it| it.is_wrong_cluster = true);
-        self.episode.trial_end = None;
-        self.shorten_redial_pause();
+        self.failover.probation_end = None;
+        self.shorten_handshake_backoff();
     }
 
-    pub(super) fn shorten_redial_pause(&mut self) {
+    pub(super) fn shorten_handshake_backoff(&mut self) {
         if self.dials.is_empty() {
-            self.episode.redial_from = self.episode.redial_from.min(Some(self.after_backoff()));
+            let limit = self.now + self.draw_retry_delay();
+            let end = &mut self.failover.handshake_backoff_end;
+            *end = end.map(|it| it.min(limit));
         }
     }
 
     /// Reports the dials that are overdue, and ends them at their limit. Until then they run on
     /// even if nothing waits, because calls with a short deadline would never reach a slow member.
     pub(super) fn time_dials(&mut self) {
-        let timeout = capped(self.dial_timeout.timeout());
-        let limit = capped(self.dial_timeout.limit());
-        for (index, dial) in self.dials.clone().into_iter().enumerate().rev() {
-            let cause = match dial.stage {
-                Stage::LookingUp => continue,
-                Stage::Connecting => Unreachable::NoRoute,
-                Stage::Handshaking => Unreachable::Handshake,
-            };
-            if !self.is_due(dial.began + timeout * (dial.timeouts + 1)) {
+        let limit = capped(self.options.dial_timeout.limit());
+        for index in (0..self.dials.len()).rev() {
+            let dial = &self.dials[index];
+            if self.timeout_of(dial).is_none_or(|it| self.now < it) {
                 continue;
             }
+            let (id, address, end) = (dial.id, dial.address.clone(), dial.began + limit);
+            let cause = match dial.stage {
+                Stage::Handshaking => Unreachable::Handshake,
+                Stage::LookingUp | Stage::Connecting => Unreachable::NoRoute,
+            };
+
             if !self.is_connected() && !self.is_only_moving() {
                 self.endpoints
-                    .update(&dial.address, |it| it.unreachable = Some(cause));
-                self.actions
-                    .push(Action::ReportTimeout(dial.address, cause));
+                    .update(&address, |it| it.unreachable = Some(cause));
+                self.actions.push(Action::ReportTimeout(address, cause));
             }
-            self.dials[index].timeouts += 1;
-            self.is_due(self.now + timeout);
-            if self.now >= dial.began + limit {
-                self.cancel_dials(|it| it.id == dial.id);
+            self.dials[index].reported = Some(self.now);
+            if self.now >= end {
+                self.cancel_dials(|it| it.id == id);
             }
         }
+    }
+
+    pub(super) fn next_dial_timeout(&self) -> Option<Instant> {
+        self.dials.iter().filter_map(|it| self.timeout_of(it)).min()
+    }
+
+    /// When the dial timeout passes once more. A lookup has its own time limit.
+    fn timeout_of(&self, dial: &Dial) -> Option<Instant> {
+        let timeout = capped(self.options.dial_timeout.timeout());
+        (dial.stage != Stage::LookingUp).then(|| dial.reported.unwrap_or(dial.began) + timeout)
     }
 
     pub(super) fn cancel_dials(&mut self, is_cancelled: impl Fn(&Dial) -> bool) {
@@ -371,9 +362,4 @@ impl Policy {
         self.actions
             .extend(cancelled.map(|it| Action::Close(it.id)));
     }
-}
-
-/// 2 for the same address, and 1 for another one of the same name, which may be the same member.
-fn likeness(a: &Address, b: &Address) -> i8 {
-    i8::from(a == b) + i8::from(a.is_same_endpoint(b))
 }

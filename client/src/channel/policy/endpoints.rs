@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 
+use fastrand::Rng;
 use tokio::time::Instant;
 
 use super::event::Unreachable;
@@ -26,17 +27,21 @@ pub(super) struct Endpoint {
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Record {
-    /// The start of its last dial in this episode, and the end of the pause after it.
-    pub tried: Option<(Instant, Instant)>,
-    /// It has accepted a dial in this episode, so another one would cost another handshake.
+    /// Its last dial in this failover.
+    pub last_dial: Option<LastDial>,
+    /// It has accepted a dial in this failover, so another one would cost another handshake.
     pub has_accepted: bool,
     /// The start of its last dial, unless that has connected or met a closed port.
     pub unanswered: Option<Instant>,
     /// Why its last dial failed, since the client last connected to any endpoint.
     pub unreachable: Option<Unreachable>,
     pub is_wrong_cluster: bool,
-    /// Its last connection got a GOAWAY, so it is not the next one in a rolling restart.
-    pub has_drained: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct LastDial {
+    pub began: Instant,
+    pub backoff_end: Instant,
 }
 
 impl Endpoints {
@@ -54,18 +59,20 @@ impl Endpoints {
     }
 
     /// Replaces the addresses of the name of `dialled`, and returns the one that takes its place.
-    pub(super) fn resolve(&mut self, dialled: &Address, found: &[SocketAddr]) -> Address {
+    pub(super) fn resolve(
+        &mut self,
+        dialled: &Address,
+        found: &[SocketAddr],
+        rng: &mut Rng,
+    ) -> Address {
         self.prefers_ipv4.get_or_insert(found[0].is_ipv4());
         let mut found = Vec::from_iter(found.iter().map(|it| dialled.at(*it)));
-        found.sort_by_cached_key(|it| {
-            let is_known = self.addresses().any(|known| known == it);
-            (
-                it != dialled,
-                is_known,
-                self.is_other_family(it),
-                fastrand::u32(..),
-            )
-        });
+        // The sorts are stable, so the last one decides first: the dialled address, then a new one,
+        // then one of the preferred family.
+        rng.shuffle(&mut found);
+        found.sort_by_key(|it| self.is_other_family(it));
+        found.sort_by_key(|it| self.addresses().any(|known| known == it));
+        found.sort_by_key(|it| it != dialled);
 
         if self.contains(dialled) {
             let is_of_name = |it: &mut Endpoint| it.address.is_same_endpoint(dialled);
@@ -92,6 +99,12 @@ impl Endpoints {
         }
     }
 
+    /// It is empty for an address that is no longer listed.
+    pub(super) fn record(&self, address: &Address) -> Record {
+        let endpoint = self.all.iter().find(|it| it.address == *address);
+        endpoint.map(|it| it.record).unwrap_or_default()
+    }
+
     pub(super) fn update(&mut self, address: &Address, change: impl FnOnce(&mut Record)) {
         if let Some(endpoint) = self.all.iter_mut().find(|it| it.address == *address) {
             change(&mut endpoint.record);
@@ -114,7 +127,8 @@ impl Endpoints {
         self.addresses().any(|it| it.is_same_endpoint(address))
     }
 
-    /// Whether a second connection to the same address may well reach another member.
+    /// A guess whether a second connection to the same address may well reach another member. It only
+    /// sets the rate of attempts, so a wrong guess costs time or handshakes, and excludes no member.
     pub(super) fn may_be_load_balancers(&self) -> bool {
         self.names().count() < SMALLEST_CLUSTER
     }
@@ -129,19 +143,19 @@ impl Endpoints {
             .all
             .iter()
             .filter(|it| it.address.is_same_endpoint(address));
-        of_name.all(|it| it.record.unreachable <= Some(cause))
+        of_name.all(|it| it.record.unreachable.is_none_or(|other| other <= cause))
     }
 
     pub(super) fn is_other_family(&self, address: &Address) -> bool {
         is_ipv4(address).is_some_and(|it| Some(it) != self.prefers_ipv4)
     }
 
-    /// How many addresses of the same name and family have been tried in this episode.
-    pub(super) fn tried_in_family(&self, address: &Address) -> usize {
+    /// How many addresses of the same name and family have been dialled in this failover.
+    pub(super) fn dials_in_family(&self, address: &Address) -> usize {
         let is_alike =
             |it: &Address| it.is_same_endpoint(address) && is_ipv4(it) == is_ipv4(address);
-        let tried = self.all.iter().filter(|it| it.record.tried.is_some());
-        tried.filter(|it| is_alike(&it.address)).count()
+        let dialled = self.all.iter().filter(|it| it.record.last_dial.is_some());
+        dialled.filter(|it| is_alike(&it.address)).count()
     }
 }
 

@@ -34,6 +34,14 @@ pub(crate) enum Need {
     Move,
 }
 
+/// When a renewal is repeated.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Hedge {
+    /// The time that its lease had left when it was sent.
+    pub remaining: Duration,
+    pub delay: Duration,
+}
+
 /// What counts against a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -55,6 +63,15 @@ pub(crate) enum Proof {
 }
 
 impl Fault {
+    pub(super) fn explanation(self) -> &'static str {
+        match self {
+            Fault::Failed => "avoiding this endpoint, because a call or a stream has failed",
+            Fault::Silent => "avoiding this endpoint, because a response is overdue",
+            Fault::NoLeader => "avoiding this endpoint, because its member has no leader",
+            Fault::WrongCluster => "avoiding this endpoint, because its cluster refuses calls",
+        }
+    }
+
     pub(super) fn is_disproved_by(self, proof: Proof) -> bool {
         match self {
             Fault::Failed | Fault::Silent => true,
@@ -74,6 +91,16 @@ pub(crate) enum Closure {
     Retired,
 }
 
+impl Closure {
+    pub(super) fn explanation(self) -> &'static str {
+        match self {
+            Closure::Idle => "an idle connection was closed",
+            Closure::Broken => "the connection has broken",
+            Closure::Retired => "leaving the connection, as after a GOAWAY",
+        }
+    }
+}
+
 /// Why a dial has failed, ordered by how far it got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Unreachable {
@@ -88,7 +115,6 @@ pub(crate) enum Probe {
     Serves(Member),
     /// It is the active connection's member, and the cluster has no other.
     OnlyMember,
-    WrongCluster,
     Failed,
 }
 
@@ -112,14 +138,14 @@ pub(crate) enum Event {
     Ponged(Id),
     Probed(Id, Probe),
     Responded(Id, Proof, Option<Member>),
+    /// The server's host has stopped acknowledging TCP packets. It is repeated while that lasts.
+    Unacknowledged(Id),
     Failed(Id, Fault),
     /// The renewals on a stream were confirmed after this time.
     Renewed(Duration),
-    /// A late renewal was confirmed here before its repetition was confirmed elsewhere.
-    Recovered(Id),
+    /// A renewal was not confirmed in time. [`Event::Failed`] follows.
+    RenewalLate(Hedge),
     Closed(Id, Closure),
-    /// A retired connection has broken, so its server may be about to start again.
-    Stopped,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,8 +157,10 @@ pub(crate) enum Action {
     ReportTimeout(Address, Unreachable),
     /// Find out whether anything responds on the connection.
     Ping(Id),
-    /// Find out whether the connection leads to a healthy member of a primary.
-    Probe(Id),
+    /// Find out to which member the connection leads, with a call that gives this proof.
+    Probe(Id, Proof),
     /// Cancel the dial, or close the connection once its calls and streams have ended.
     Close(Id),
+    /// Log a decision about an address.
+    Explain(Address, &'static str),
 }

@@ -2,420 +2,262 @@
 //! an [`Event`] and the time go in, and [`Action`]s come out.
 //!
 //! A handshake costs a member as much as many renewals, and a fault makes all clients act at once.
-//! So a fault only moves calls and streams among the open connections. A client with a session opens
-//! a spare one while the cluster is calm (`upkeep.rs`), and dials during a fault only if none of
-//! them works (`dialling.rs`).
+//! So a fault first moves calls and streams among the open connections (`connections.rs`), and the
+//! client dials only if none of them works (`dialling.rs`, `dial_order.rs`). While the cluster is
+//! calm, a client with a session opens a spare connection (`probing.rs`). `hedging.rs` decides when a
+//! response is late, and `timing.rs` has all durations.
 //!
-//! ```text
-//!   dial ──────────────► Ready ──response──► Serving
-//!                          ▲                  │    ▲
-//!                         pong              fault response
-//!                          │                  ▼    │
-//!   dial and probe ────► Spare ◄───probe──── Suspect
-//! ```
+//! # Terms
 //!
-//! An *episode* lasts from a fault of a connection that had worked until the next such fault. Each
-//! pause grows with the age of the episode, and none depends on a caller's deadline.
+//! - The *active* connection is the one that new calls and streams use.
+//! - A *failover* lasts from a fault of a connection that had worked until the next such fault. The
+//!   backoffs grow during it, and none depends on a caller's deadline.
+//! - A connection that has just become active is on *probation*: for a short time, nothing is dialled.
+//! - The *attempt delay* is the time that a dial gets before the next one starts alongside it.
+//!
+//! # Rules for changes
+//!
+//! - A client cannot know the topology or the quorum. A guess about them may choose the order and
+//!   the rate of dials, but it never forbids one.
+//! - A rule stays only if a check fails without it. Its comment names that check after "Check:".
+//!   `generated` is `simulation/availability/generated`, `bench` is `tests/bench/sessions`, and
+//!   any other name is part of a test's name.
 
+mod connections;
+mod dial_order;
 mod dialling;
 mod endpoints;
 mod event;
 mod hedging;
+mod probing;
 #[cfg(test)]
 mod tests;
-mod upkeep;
+pub(super) mod timing;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
+use fastrand::Rng;
 use tokio::time::Instant;
 
+use self::connections::Open;
+pub(super) use self::connections::State;
 use self::dialling::{Dial, Listing};
-pub(crate) use self::dialling::{HEDGE_DELAY, PATIENCE};
 pub(super) use self::endpoints::Endpoints;
 pub(crate) use self::event::*;
 use self::hedging::Hedging;
-use self::upkeep::Upkeep;
+use self::probing::Probing;
+use self::timing::{REFERENCE_TTL, SESSION_RETRY_DELAY};
 use super::endpoint::address::Address;
-use crate::backoff::{ATTEMPTS, Backoff};
+use crate::backoff::{ATTEMPTS, Backoff, draw};
 use crate::settings::DialTimeout;
-
-const MAX_CONNECTIONS: usize = 3;
-/// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
-/// little: a member without a leader serves some calls and refuses the others.
-pub(super) const STABLE_AGE: Duration = Duration::from_secs(1);
 
 pub(super) struct Policy {
     now: Instant,
-    dial_timeout: DialTimeout,
+    rng: Rng,
+    options: PolicyOptions,
     needs: BTreeMap<Need, usize>,
     pub endpoints: Endpoints,
     listing: Listing,
     /// Oldest first.
     dials: Vec<Dial>,
-    /// The first is the *active* one, which new calls and streams use.
+    /// The first is the active one.
     open: Vec<Open>,
-    episode: Episode,
-    upkeep: Upkeep,
+    failover: Failover,
+    probing: Probing,
     hedging: Hedging,
     last_id: Id,
     actions: Vec<Action>,
-    /// When [`Event::Tick`] is due.
-    pub next_tick: Option<Instant>,
 }
 
-/// An open connection.
-struct Open {
-    id: Id,
-    address: Address,
-    member: Option<Member>,
-    state: State,
-    since: Instant,
-    is_pinged: bool,
+/// What the user has chosen.
+#[derive(Clone, Copy)]
+pub(super) struct PolicyOptions {
+    pub dial_timeout: DialTimeout,
+    pub keeps_spare: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
-    /// It has been idle, so it may be dead.
-    Spare,
-    /// It has just responded to a handshake or a ping.
-    Ready,
-    Serving,
-    Suspect(Fault),
-}
-
-impl Open {
-    fn fault(&self) -> Option<Fault> {
-        match self.state {
-            State::Suspect(fault) => Some(fault),
-            _ => None,
-        }
-    }
-}
-
-const SILENT: State = State::Suspect(Fault::Silent);
-
+/// What has happened in the current failover.
 #[derive(Default)]
-struct Episode {
-    /// `None` until something needs a connection.
+struct Failover {
+    /// `None` until something waits for a connection.
     began: Option<Instant>,
     /// When something last waited for one.
-    searched: Option<Instant>,
-    /// The connection that has closed last.
-    left: Option<(Address, Closure)>,
-    /// Until then, the open connections get their chance, and nothing is dialled.
-    trial_end: Option<Instant>,
-    /// Until then, no address gets a second handshake.
-    redial_from: Option<Instant>,
+    last_wait: Option<Instant>,
+    /// The address of the active connection that has closed last.
+    left: Option<Address>,
+    probation_end: Option<Instant>,
+    /// Those that have begun, and that the server has not refused.
+    handshakes: u32,
+    /// Until then, no handshake is repeated.
+    handshake_backoff_end: Option<Instant>,
 }
 
 impl Policy {
-    pub(super) fn new(addresses: Vec<Address>, dial_timeout: DialTimeout, now: Instant) -> Policy {
+    pub(super) fn new(
+        addresses: Vec<Address>,
+        options: PolicyOptions,
+        rng: Rng,
+        now: Instant,
+    ) -> Policy {
         let mut endpoints = Endpoints::default();
         endpoints.replace(addresses);
         Policy {
             now,
-            dial_timeout,
+            rng,
+            options,
             needs: BTreeMap::new(),
             endpoints,
-            listing: Listing::ValidUntil(None),
+            listing: Listing::Expired,
             dials: Vec::new(),
             open: Vec::new(),
-            episode: Episode::default(),
-            upkeep: Upkeep::default(),
+            failover: Failover::default(),
+            probing: Probing::default(),
             hedging: Hedging::default(),
             last_id: Id::default(),
             actions: Vec::new(),
-            next_tick: None,
         }
     }
 
     pub(super) fn handle(&mut self, event: Event, now: Instant) -> Vec<Action> {
-        (self.now, self.next_tick) = (now, None);
+        self.now = now;
+        if self.is_searching() {
+            self.failover.last_wait = Some(now);
+        }
         self.apply(event);
         self.time_dials();
         self.search();
-        self.keep_up();
-        // A tick at the end of a takeover restores the usual timing of liveness checks.
-        self.is_due(self.session_pace().and(self.hedging.takeover_end));
+        self.probe();
         std::mem::take(&mut self.actions)
     }
 
-    pub(super) fn active(&self) -> Option<(Id, State)> {
-        self.open.first().map(|it| (it.id, it.state))
-    }
-
-    pub(super) fn active_member(&self) -> Option<Member> {
-        self.open.first()?.member
-    }
-
-    /// The active connection, if it is good enough for `need`. Only renewals risk one that may be
-    /// dead, because they can be repeated. A suspect one is used again after [`Policy::pause`].
-    pub(super) fn choose(&self, need: Need, has_paused: bool) -> Option<Id> {
-        let (id, state) = self.active()?;
-        let is_usable = match state {
-            State::Ready | State::Serving => true,
-            State::Spare => need == Need::Renewal,
-            State::Suspect(_) if need == Need::Renewal => has_paused,
-            SILENT => false,
-            State::Suspect(_) => has_paused && self.turn_end() <= Some(self.now),
-        };
-        is_usable.then_some(id)
-    }
-
-    /// How long a caller waits for a better connection than a suspect one.
-    pub(super) fn pause(&self, need: Need) -> Duration {
-        let is_silent = matches!(self.active(), Some((_, SILENT)));
-        match need {
-            // It has a late renewal already. Only a gRPC proxy gives the next one to another member.
-            Need::Renewal if is_silent && self.endpoints.may_be_load_balancers() => Duration::ZERO,
-            Need::Renewal if is_silent => self.trial(),
-            Need::Renewal => self.backoff().after_failing_for(self.episode_age()),
-            // Quick retries would take the CPU that the election and the renewals need.
-            _ if self.has_majority() => self.trial() / 2,
-            _ => ATTEMPTS
-                .shared_by(self.open.len())
-                .after_failing_for(self.episode_age()),
-        }
-    }
-
-    /// Whether a response on the connection would be no news.
-    pub(super) fn is_settled(&self, id: Id) -> bool {
-        self.position(id)
-            .is_none_or(|index| match self.open[index].state {
-                State::Serving => self.open[index].member.is_some(),
-                State::Spare => index > 0,
-                State::Ready | State::Suspect(_) => false,
-            })
-    }
-
-    /// How long a login may take before it is sent again. `None` unless sessions depend on it and
-    /// a response is overdue.
-    pub(super) fn login_budget(&self) -> Option<Duration> {
-        let is_overdue = self.open.iter().any(|it| it.state == SILENT);
-        let pace = self.session_pace().filter(|_| is_overdue);
-        pace.map(|it| it.max(HEDGE_DELAY))
+    /// When [`Event::Tick`] is due.
+    pub(super) fn next_tick(&self) -> Option<Instant> {
+        let times = [self.next_dial_timeout(), self.next_probing_time()];
+        let times = times.into_iter().chain(self.search_times()).flatten();
+        times.filter(|it| *it > self.now).min()
     }
 
     pub(super) fn needs(&self, need: Need) -> bool {
         self.needs.contains_key(&need)
     }
 
-    /// The longest pause that the client's sessions can afford: a twentieth of the shortest TTL,
-    /// and at most 500 ms. `None` without sessions.
-    pub(super) fn session_pace(&self) -> Option<Duration> {
-        match self.needs.first_key_value()? {
-            (Need::Session(ttl), _) => Some((*ttl / 20).min(2 * HEDGE_DELAY)),
-            _ => None,
-        }
+    /// The longest pause that the client's sessions can afford. `None` without sessions.
+    pub(super) fn session_retry_delay(&self) -> Option<Duration> {
+        self.has_session().then(|| self.scaled(SESSION_RETRY_DELAY))
     }
 
-    /// The backoff of attempts that cost the members little.
-    pub(super) fn backoff(&self) -> Backoff {
-        self.session_pace()
-            .map_or(ATTEMPTS, |pace| ATTEMPTS.at_most(pace))
-    }
-
-    fn apply(&mut self, event: Event) -> Option<()> {
+    fn apply(&mut self, event: Event) {
         match event {
             Event::Tick => {}
-            Event::Began(need) => {
-                if matches!(need, Need::Session(_)) && self.session_pace().is_none() {
-                    self.upkeep.first_session(self.now);
-                }
-                *self.needs.entry(need).or_default() += 1;
-            }
+            Event::Began(need) => self.need_began(need),
             Event::Ended(need) => {
-                *self.needs.get_mut(&need)? -= 1;
+                self.needs.entry(need).and_modify(|count| *count -= 1);
                 self.needs.retain(|_, count| *count > 0);
             }
-            Event::Pinned => self.upkeep.is_pinned = true,
+            Event::Pinned => self.probing.is_pinned = true,
             Event::Listed(addresses) => self.listed(addresses),
-            Event::Resolved(id, found) => self.resolved(id, &found)?,
-            Event::Accepted(id) => self.accepted(id)?,
-            Event::DialFailed(id, cause) => self.dial_failed(id, cause)?,
-            Event::Connected(id) => self.connected(id)?,
-            Event::Ponged(id) => self.ponged(self.position(id)?),
-            Event::Probed(id, probe) => self.probed(self.position(id)?, probe)?,
-            Event::Responded(id, proof, member) => {
-                self.responded(self.position(id)?, proof, member)
-            }
-            Event::Failed(id, fault) => self.failed(self.position(id)?, fault),
             Event::Renewed(round_trip) => self.hedging.renewed(round_trip),
-            Event::Recovered(id) => self.serve_on(self.position(id)?),
-            Event::Closed(id, closure) => self.closed(self.position(id)?, closure),
-            Event::Stopped if self.open.is_empty() => self.begin_episode(),
-            Event::Stopped => {}
-        }
-        Some(())
-    }
+            Event::RenewalLate(hedge) => self.hedging.renewal_late(hedge),
 
-    fn ponged(&mut self, index: usize) {
-        match self.open[index].state {
-            State::Spare if index == 0 => self.set_state(index, State::Ready),
-            SILENT => self.set_state(index, State::Suspect(Fault::Failed)),
-            _ => self.open[index].is_pinged = false,
-        }
-        self.rank();
-    }
+            Event::Resolved(id, found) => self.on_dial(id, |it, at| it.resolved(at, &found)),
+            Event::Accepted(id) => self.on_dial(id, Policy::accepted),
+            Event::DialFailed(id, cause) => self.on_dial(id, |it, at| it.dial_failed(at, cause)),
+            Event::Connected(id) => self.on_dial(id, Policy::connected),
 
-    fn responded(&mut self, index: usize, proof: Proof, member: Option<Member>) {
-        let open = &mut self.open[index];
-        open.member = open.member.or(member);
-        if open.fault().is_some_and(|it| !it.is_disproved_by(proof)) {
-            return;
-        }
-        if proof == Proof::IsPrimary {
-            self.endpoints
-                .update(&open.address, |it| it.is_wrong_cluster = false);
-        }
-        match index == 0 || self.open[0].fault().is_some() {
-            true => self.serve_on(index),
-            false => self.set_state(index, State::Spare),
-        }
-    }
-
-    /// Makes a connection that has just responded the active one.
-    fn serve_on(&mut self, index: usize) {
-        if self.open[index].state != State::Serving {
-            self.activate(index, State::Serving);
-            self.cancel_dials(|_| true);
-        }
-        self.upkeep.arrive(&self.open[0], self.now);
-    }
-
-    fn activate(&mut self, index: usize, state: State) {
-        if self.is_connected() {
-            self.set_state(0, State::Spare);
-        }
-        self.open[..=index].rotate_right(1);
-        self.set_state(0, state);
-    }
-
-    fn failed(&mut self, index: usize, fault: Fault) {
-        let Open { since, member, .. } = self.open[index];
-        if self.open[index].state == State::Serving && self.now >= since + STABLE_AGE {
-            self.begin_episode();
-            self.upkeep.postpone(self.now);
-        }
-
-        // A connection that may lead to the same member is no alternative.
-        for other in 1..self.open.len() {
-            let it = &self.open[other];
-            if it.state == State::Spare && (it.member.is_none() || it.member == member) {
-                self.set_state(other, State::Suspect(fault));
+            Event::Ponged(id) => self.on_open(id, Policy::ponged),
+            Event::Probed(id, probe) => self.on_open(id, |it, at| it.probed(at, probe)),
+            Event::Responded(id, proof, member) => {
+                self.on_open(id, |it, at| it.responded(at, proof, member));
             }
-        }
-        self.set_state(index, State::Suspect(fault));
-        if fault == Fault::WrongCluster {
-            self.met_wrong_cluster(index);
-        }
-        self.open[index..].rotate_left(1);
-        self.hedging.is_repeating |= fault == Fault::Silent;
-        self.fail_over(match fault {
-            Fault::Silent => self.hedging.postponement,
-            _ => Duration::ZERO,
-        });
-    }
-
-    fn closed(&mut self, index: usize, closure: Closure) {
-        let closed = self.close(index);
-        let has_worked = closed.state == State::Serving || self.now >= closed.since + STABLE_AGE;
-        // A proxy that sends GOAWAY every few seconds must not prevent a spare for ever.
-        if has_worked && !(closure == Closure::Retired && self.upkeep.is_postponed(self.now)) {
-            self.upkeep.postpone(self.now);
-        }
-        if index == 0 {
-            if has_worked && closed.fault().is_none() {
-                self.begin_episode();
-            }
-            self.episode.left = Some((closed.address.clone(), closure));
-            self.fail_over(Duration::ZERO);
-        }
-        if self.open.is_empty() {
-            self.shorten_redial_pause();
-        } else if has_worked && closure != Closure::Retired {
-            self.hedging.takeover_end = Some(self.now + PATIENCE);
-        }
-        self.endpoints.update(&closed.address, |it| {
-            it.has_accepted &= closure != Closure::Broken;
-            it.has_drained = closure == Closure::Retired;
-        });
-    }
-
-    fn close(&mut self, index: usize) -> Open {
-        self.actions.push(Action::Close(self.open[index].id));
-        self.open.remove(index)
-    }
-
-    /// If a spare fails as well, the cause is probably an election, which no dial shortens. Its
-    /// trial is shorter by the time that a renewal has already `waited` beyond the usual.
-    fn fail_over(&mut self, waited: Duration) {
-        self.rank();
-        if matches!(self.active(), Some((_, State::Spare)))
-            && self.episode.trial_end <= Some(self.now)
-        {
-            // All holders of the failed member arrive at once, so their trial is a long one.
-            let trial = match self.session_pace() {
-                Some(pace) => 3 * pace + self.trial() / 2,
-                None => self.trial(),
-            };
-            self.episode.trial_end = Some(self.now + trial.saturating_sub(waited));
-            self.hedging.takeover_end = Some(self.now + PATIENCE);
+            Event::Unacknowledged(id) => self.on_open(id, Policy::unacknowledged),
+            Event::Failed(id, fault) => self.on_open(id, |it, at| it.failed(at, fault)),
+            Event::Closed(id, closure) => self.on_open(id, |it, at| it.closed(at, closure)),
         }
     }
 
-    /// A tenth to a fifth of the TTL, which is the time of an election by default.
-    fn trial(&self) -> Duration {
-        let pace = self.session_pace().unwrap_or(HEDGE_DELAY);
-        pace.mul_f64(2.0 + 2.0 * fastrand::f64())
+    /// Calls `handle` with the index of a dial, unless the policy has given that up.
+    fn on_dial(&mut self, id: Id, handle: impl FnOnce(&mut Policy, usize)) {
+        if let Some(index) = self.dials.iter().position(|it| it.id == id) {
+            handle(self, index);
+        }
     }
 
-    /// Among equals, the connection that has failed longest ago stays first.
-    fn rank(&mut self) {
-        self.open.sort_by_key(|it| match it.state {
-            State::Ready | State::Serving => 0,
-            State::Spare => 1,
-            SILENT => 3,
-            State::Suspect(_) => 2,
-        });
+    /// The same for an open connection.
+    fn on_open(&mut self, id: Id, handle: impl FnOnce(&mut Policy, usize)) {
+        if let Some(index) = self.position(id) {
+            handle(self, index);
+        }
+    }
+
+    fn need_began(&mut self, need: Need) {
+        if matches!(need, Need::Session(_)) && !self.has_session() {
+            self.schedule_first_spare();
+        }
+        *self.needs.entry(need).or_default() += 1;
     }
 
     /// Forgets the failures so far.
-    fn begin_episode(&mut self) {
-        self.episode = Episode::default();
+    fn begin_failover(&mut self) {
+        self.failover = Failover::default();
+        // The profile or DNS may have other endpoints now. Check: `every_call_ends_in_time`.
         self.listing.expire();
         for it in &mut self.endpoints.all {
-            (it.record.tried, it.record.has_accepted) = (None, false);
-        }
-        for index in 0..self.open.len() {
-            self.set_state(index, State::Spare);
+            (it.record.last_dial, it.record.has_accepted) = (None, false);
         }
     }
 
-    fn episode_age(&self) -> Duration {
-        self.now - self.episode.began.unwrap_or(self.now)
+    fn failover_age(&self) -> Duration {
+        self.now - self.failover.began.unwrap_or(self.now)
     }
 
-    pub(super) fn is_connected(&self) -> bool {
-        matches!(self.active(), Some((_, State::Ready | State::Serving)))
+    /// The next pause between attempts that cost the members little.
+    /// Check: `a_long_outage_does_not_delay_the_dial`.
+    fn draw_retry_delay(&mut self) -> Duration {
+        let limit = self.session_retry_delay();
+        self.draw_backoff(limit.map_or(ATTEMPTS, |it| ATTEMPTS.at_most(it)))
     }
 
-    fn position(&self, id: Id) -> Option<usize> {
-        self.open.iter().position(|it| it.id == id)
+    fn draw_backoff(&mut self, backoff: Backoff) -> Duration {
+        self.draw(backoff.range_after_failing_for(self.failover_age()))
     }
 
-    fn set_state(&mut self, index: usize, state: State) {
-        let open = &mut self.open[index];
-        if open.state != state {
-            (open.state, open.since, open.is_pinged) = (state, self.now, false);
-        }
+    fn draw(&mut self, range: Range<Duration>) -> Duration {
+        draw(range, &mut self.rng)
     }
 
-    /// Whether `time` has come. Otherwise there will be a tick then.
-    fn is_due(&mut self, time: impl Into<Option<Instant>>) -> bool {
-        let later = time.into().filter(|it| *it > self.now);
-        self.next_tick = self.next_tick.into_iter().chain(later).min();
-        later.is_none()
+    fn has_session(&self) -> bool {
+        self.shortest_ttl().is_some()
+    }
+
+    fn shortest_ttl(&self) -> Option<Duration> {
+        let ttl = |need: &Need| match need {
+            Need::Session(ttl) => Some(*ttl),
+            _ => None,
+        };
+        self.needs.keys().filter_map(ttl).min()
+    }
+
+    /// Shortens a duration in proportion to a TTL below [`REFERENCE_TTL`].
+    fn scaled(&self, duration: Duration) -> Duration {
+        let ttl = self.shortest_ttl().unwrap_or(REFERENCE_TTL);
+        duration.mul_f64(ttl.div_duration_f64(REFERENCE_TTL).min(1.0))
+    }
+
+    fn draw_scaled(&mut self, range: Range<Duration>) -> Duration {
+        let duration = self.draw(range);
+        self.scaled(duration)
+    }
+
+    /// Whether `time` is set, and lies in the future.
+    fn is_before(&self, time: Option<Instant>) -> bool {
+        time.is_some_and(|it| self.now < it)
+    }
+
+    /// Logs a decision about `address`.
+    fn explain(&mut self, address: &Address, decision: &'static str) {
+        self.actions
+            .push(Action::Explain(address.clone(), decision));
     }
 }

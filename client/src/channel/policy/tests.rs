@@ -1,8 +1,10 @@
 //! The policy's rules, one at a time, and its invariants under random events.
 
+use std::cell::RefCell;
 use std::collections::{BTreeSet, HashSet};
 use std::net::SocketAddr;
 
+use super::connections::MAX_CONNECTIONS;
 use super::*;
 
 const TTL: Duration = Duration::from_secs(10);
@@ -15,6 +17,24 @@ struct Script {
     /// What a host name resolves to.
     found: Vec<SocketAddr>,
     dialled: Vec<(Instant, Address)>,
+}
+
+thread_local! {
+    /// Seeds the policies of a test, which has a thread of its own.
+    static SEEDS: RefCell<Rng> = RefCell::new(Rng::with_seed(keystead_harness::seed()));
+}
+
+fn new_policy(addresses: Vec<Address>) -> Policy {
+    let options = PolicyOptions {
+        dial_timeout: DialTimeout::Default,
+        keeps_spare: true,
+    };
+    Policy::new(
+        addresses,
+        options,
+        SEEDS.with_borrow_mut(Rng::fork),
+        Instant::now(),
+    )
 }
 
 fn address(number: u64) -> Address {
@@ -38,7 +58,7 @@ impl Script {
     fn new(endpoints: u64, member_at: fn(&Address) -> Option<u64>) -> Script {
         let addresses = (0..endpoints).map(address).collect();
         Script {
-            policy: Policy::new(addresses, DialTimeout::Default, Instant::now()),
+            policy: new_policy(addresses),
             member_at,
             found: dual_stack()[..1].into(),
             dialled: Vec::new(),
@@ -62,11 +82,11 @@ impl Script {
                 )),
                 Action::Dial(id, _) => self.dial(id),
                 Action::Ping(id) => self.tell(Event::Ponged(id)),
-                Action::Probe(id) => self.tell(Event::Probed(
+                Action::Probe(id, _) => self.tell(Event::Probed(
                     id,
                     self.member(id).map_or(Probe::Failed, Probe::Serves),
                 )),
-                Action::ReportTimeout(..) | Action::Close(_) => {}
+                Action::ReportTimeout(..) | Action::Close(_) | Action::Explain(..) => {}
             }
         }
     }
@@ -103,7 +123,7 @@ impl Script {
 
     fn pass(&mut self, time: Duration) {
         let end = self.policy.now + time;
-        while let Some(tick) = self.policy.next_tick.filter(|it| *it <= end) {
+        while let Some(tick) = self.policy.next_tick().filter(|it| *it <= end) {
             self.policy.now = tick;
             self.tell(Event::Tick);
         }
@@ -139,7 +159,7 @@ fn only_a_session_that_lasts_has_a_spare() {
     script.tell(Event::Ended(Need::Session(TTL)));
     script.pass(secs(48));
     assert_eq!(
-        (script.policy.open.len(), script.policy.next_tick),
+        (script.policy.open.len(), script.policy.next_tick()),
         (1, None)
     );
 }
@@ -151,7 +171,7 @@ fn the_search_for_a_spare_ends_where_only_one_member_can_be_reached() {
     for mut script in [same_member, closed_ports] {
         script.pass(secs(600));
         assert_eq!(
-            (script.policy.open.len(), script.policy.next_tick),
+            (script.policy.open.len(), script.policy.next_tick()),
             (1, None)
         );
     }
@@ -186,11 +206,14 @@ fn a_silent_connection_to_the_only_reachable_member_gets_another_at_once() {
 }
 
 #[test]
-fn only_a_lasting_loss_of_the_leader_costs_a_handshake_with_the_third_member() {
-    let mut script = Script::holder(3, own_member);
-    assert_eq!(script.lose_leader_for(secs(6)), 0);
-    assert_eq!(script.lose_leader_for(secs(7)), 1);
-    assert_eq!(script.policy.open.len(), 3);
+fn a_lasting_outage_dials_the_endpoints_in_turn() {
+    let mut script = Script::new(5, own_member);
+    script.call();
+    assert!(script.lose_leader_for(secs(300)) > 15);
+    for round in script.dialled.windows(5) {
+        let members = HashSet::<_>::from_iter(round.iter().map(|(_, it)| own_member(it)));
+        assert_eq!(members.len(), 5);
+    }
 }
 
 #[test]
@@ -212,6 +235,28 @@ fn a_long_outage_does_not_delay_the_dial_after_a_restart() {
         script.tell(Event::Began(Need::Call));
         script.pass(TTL / 20);
         assert!(script.policy.is_connected(), "{closure:?}");
+    }
+}
+
+#[test]
+fn a_server_that_fails_at_once_gets_few_handshakes() {
+    for is_closing in [false, true] {
+        let mut script = Script::new(1, |_| Some(0));
+        script.tell(Event::Began(Need::Call));
+        for _ in 0..600 {
+            match script.policy.active() {
+                Some((id, _)) if is_closing => script.tell(Event::Closed(id, Closure::Retired)),
+                Some((id, _)) => {
+                    script.tell(Event::Responded(id, Proof::Responds, None));
+                    script.tell(Event::Failed(id, Fault::Failed));
+                }
+                None => {}
+            }
+            script.pass(Duration::from_millis(100));
+        }
+        // A server that closes its connections may have restarted, so its backoff is the shorter one.
+        let limit = if is_closing { 60 } else { 13 };
+        assert!(script.dialled.len() <= limit, "{}", script.dialled.len());
     }
 }
 
@@ -289,16 +334,14 @@ fn a_goaway_leads_to_the_others_then_back_and_last_to_a_silent_endpoint() {
 }
 
 #[test]
-fn in_a_rolling_restart_a_client_moves_to_the_member_that_has_restarted() {
-    for _ in 0..20 {
-        let mut script = Script::holder(3, own_member);
-        for _ in 0..2 {
-            script.tell(Event::Closed(script.active(), Closure::Retired));
-            script.call();
-            script.pass(secs(20));
-        }
-        assert_eq!(script.policy.open[0].address, script.dialled[0].1);
-    }
+fn a_client_returns_to_the_member_that_has_replaced_its_first() {
+    let mut script = Script::new(3, own_member);
+    script.call();
+    script.tell(Event::Closed(script.active(), Closure::Broken));
+    script.member_at = |it| own_member(it).map(|id| id + 3);
+    script.call();
+    script.pass(secs(300));
+    assert_eq!(script.policy.open[0].address, script.dialled[0].1);
 }
 
 #[test]
@@ -323,7 +366,7 @@ fn the_addresses_of_a_name_are_tried_in_random_order_with_alternating_families()
 #[test]
 fn a_refusal_at_one_address_does_not_hide_the_handshake_error_at_another() {
     let mut endpoints = Script::new(1, own_member).policy.endpoints;
-    endpoints.resolve(&address(0), &dual_stack());
+    endpoints.resolve(&address(0), &dual_stack(), &mut Rng::with_seed(0));
     let [ipv6, ipv4] = [0, 3].map(|it| address(0).at(dual_stack()[it]));
     endpoints.update(&ipv4, |it| it.unreachable = Some(Unreachable::Handshake));
     assert!(endpoints.is_explained_by(&ipv4, Unreachable::Handshake));
@@ -373,10 +416,10 @@ fn random_event(policy: &Policy) -> Event {
             Event::Connected(dial),
             Event::DialFailed(dial, Unreachable::NoRoute),
         ]),
-        any([Event::Ponged(open), Event::Recovered(open), Event::Stopped]),
+        any([Event::Ponged(open), Event::Unacknowledged(open)]),
         Event::Probed(
             open,
-            any([Probe::Serves(member), Probe::WrongCluster, Probe::Failed]),
+            any([Probe::Serves(member), Probe::OnlyMember, Probe::Failed]),
         ),
         Event::Responded(open, any([Proof::Responds, Proof::IsPrimary]), Some(member)),
         any([
@@ -396,7 +439,7 @@ fn no_order_of_events_exceeds_a_limit_leaks_a_connection_or_strands_a_call() {
         println!("seed {seed}");
         fastrand::seed(seed);
         let hosts = (0..=seed % 6).flat_map(|it| Address::parse(&format!("10.0.0.{it}")));
-        let mut policy = Policy::new(hosts.collect(), DialTimeout::Default, Instant::now());
+        let mut policy = new_policy(hosts.collect());
         let mut running = BTreeSet::new();
         for _ in 0..1000 {
             let event = random_event(&policy);
@@ -406,10 +449,10 @@ fn no_order_of_events_exceeds_a_limit_leaks_a_connection_or_strands_a_call() {
                 match action {
                     Action::Dial(id, _) => assert!(running.insert(id)),
                     Action::Close(id) => assert!(running.remove(&id)),
-                    Action::Ping(id) | Action::Probe(id) => {
+                    Action::Ping(id) | Action::Probe(id, _) => {
                         assert!(running.contains(&id) && policy.dialled(id).is_none());
                     }
-                    Action::List | Action::ReportTimeout(..) => {}
+                    Action::List | Action::ReportTimeout(..) | Action::Explain(..) => {}
                 }
             }
 
@@ -418,37 +461,11 @@ fn no_order_of_events_exceeds_a_limit_leaks_a_connection_or_strands_a_call() {
             assert!(!is_fault || before.is_none_or(|(id, _)| running.contains(&id)));
             for address in policy.endpoints.addresses() {
                 let dials = policy.dials.iter().filter(|it| it.address == *address);
-                let handshakes = dials.filter(|it| it.stage == dialling::Stage::Handshaking);
-                assert!(
-                    handshakes.count() <= 1 + usize::from(policy.endpoints.may_be_load_balancers())
-                );
+                assert!(dials.count() <= 2);
             }
             let will_act =
-                policy.next_tick > Some(now) || matches!(policy.listing, Listing::Requested);
+                policy.next_tick() > Some(now) || matches!(policy.listing, Listing::Requested);
             assert!(will_act || policy.is_connected() || !policy.needs(Need::Call));
         }
     }
-}
-
-#[test]
-fn liveness_checks_wait_longer_only_while_a_holders_member_may_be_busy() {
-    let mut script = Script::holder(3, own_member);
-    let first = script.active();
-    for (round_trip, grace) in [(5000, 2000), (400, 800), (200, 0)] {
-        script.tell(Event::Renewed(Duration::from_millis(round_trip)));
-        assert_eq!(script.policy.grace(first).as_millis(), grace);
-    }
-
-    script.tell(Event::Failed(first, Fault::Silent));
-    script.call();
-    let second = script.active();
-    assert_eq!(script.policy.grace(first), Duration::ZERO);
-    assert_eq!(script.policy.grace(second), secs(2));
-    assert_eq!(script.policy.next_tick, Some(script.policy.now + PATIENCE));
-    script.pass(PATIENCE);
-    assert_eq!(script.policy.grace(second), Duration::ZERO);
-
-    script.tell(Event::Renewed(secs(5)));
-    script.tell(Event::Ended(Need::Session(TTL)));
-    assert_eq!(script.policy.grace(second), Duration::ZERO);
 }

@@ -15,6 +15,8 @@ use crate::mutex::Mutex;
 pub(crate) struct Activity {
     /// No other lock is taken while this one is held.
     pub state: Mutex<ConnectionState>,
+    /// Notified at each check while TCP does not acknowledge a request.
+    pub unacknowledged: Notify,
     closure_changed: Notify,
 }
 

@@ -23,6 +23,9 @@ const TICK: Duration = Duration::from_millis(250);
 /// A connection is pinged only after this much silence plus its grace, so calls with quick
 /// responses cause no pings.
 const SILENCE: Duration = Duration::from_secs(1);
+/// A request counts as unacknowledged after this many checks in a row. One would also find a request
+/// that has just left, or an acknowledgement that TCP delays.
+const UNACKNOWLEDGED_CHECKS: u32 = 2;
 /// A check that is this late means that the process itself was paused, so the silence does not
 /// count.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -39,7 +42,7 @@ impl Keepalive {
     /// connection, because no change of `activity` wakes it.
     pub(super) async fn run(self, activity: &Activity, mut h2: PingPong, queue: SendQueue) {
         let (mut liveness, mut next) = (Liveness::new(self, Instant::now()), Next::Rest);
-        let mut upload = Upload::default();
+        let (mut upload, mut unacknowledged_checks) = (Upload::default(), 0);
         loop {
             match next {
                 Next::Rest => {
@@ -65,6 +68,18 @@ impl Keepalive {
                 state.uploaded = Some(Instant::now());
             }
             next = liveness.check(Instant::now(), *state, pong.is_ready());
+
+            let is_unacknowledged =
+                state.wrote_last && queue.length_bytes().is_some_and(|it| it > 0);
+            drop(state);
+            unacknowledged_checks = if is_unacknowledged {
+                unacknowledged_checks + 1
+            } else {
+                0
+            };
+            if unacknowledged_checks >= UNACKNOWLEDGED_CHECKS {
+                activity.unacknowledged.notify_waiters();
+            }
         }
     }
 }

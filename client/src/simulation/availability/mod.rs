@@ -419,6 +419,122 @@ fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
 }
 
 #[test]
+fn a_proxy_that_renews_leases_on_its_own_schedule_makes_no_calm_lock_suspect() {
+    for (ttl, seed) in [10, 15, 30].repeat(3).into_iter().zip(seed()..) {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::GrpcProxy, Login::None, Duration::ZERO);
+            deployment.change(|state| state.proxy_renews_leases = true);
+            let client = deployment.client();
+            let session = client.session(secs(ttl)).await.expect("it is healthy");
+            // Its probes make some renewals leave early.
+            let _cache = client
+                .cache(KeyRange::prefix("api/"))
+                .await
+                .expect("it is healthy");
+            let changed = timeout(secs(300), session.changed(SessionState::Active)).await;
+            assert!(
+                changed.is_err(),
+                "{changed:?} with a TTL of {ttl} s and seed {seed}"
+            );
+        });
+    }
+}
+
+#[test]
+fn a_holder_that_has_turned_the_spare_off_has_one_connection_before_and_after_a_fault() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::Certificate, WAN);
+        let client = deployment.client_with(|it| it.spare_connection(false));
+        let guard = client.lock("x").lock().await.expect("it is free");
+        sleep(SETTLE).await;
+        assert_eq!(deployment.state.borrow().dials, 1);
+
+        Event::QuorumLoss.happen(&deployment).await;
+        sleep(SETTLE).await;
+        let open: usize = (0..SITE_SIZE)
+            .map(|it| deployment.connections(Some(it)).len())
+            .sum();
+        assert!(open == 1 && guard.held(), "{open} connections");
+    });
+}
+
+#[test]
+fn calls_use_whichever_open_connection_recovers_when_no_new_one_can_be_made() {
+    for (case, seed) in (0..8).cycle().take(32).zip(seed()..) {
+        let (hangs, recovering) = ([case & 1 != 0, case & 2 != 0], case / 4);
+        with_seed(seed, async {
+            let routes = vec![Route::Member(0), Route::Member(1)];
+            let deployment = network::deploy_routes(routes, Login::None, WAN);
+            let client = deployment.client();
+            let _session = client.session(secs(60)).await.expect("it is healthy");
+            sleep(secs(5)).await;
+
+            deployment.change(|state| state.accepts_connections = false);
+            for (member, hangs) in hangs.into_iter().enumerate() {
+                match hangs {
+                    true => deployment.set_health(member, Health::Silent),
+                    false => deployment.change(|state| state.cut_off.push(member)),
+                }
+            }
+            let hasty = client.with_deadline(secs(1));
+            for _ in 0..3 {
+                hasty.put("k", "").await.expect_err("neither member serves");
+            }
+
+            deployment.set_health(recovering, Health::Up);
+            deployment.change(|state| state.cut_off.retain(|it| *it != recovering));
+            let put = client.with_deadline(secs(4)).put("k", "").await;
+            assert!(put.is_ok(), "{hangs:?}, {recovering}: {put:?}");
+        });
+    }
+}
+
+#[test]
+fn the_search_for_a_spare_costs_a_single_member_one_handshake() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+        deployment.change(|state| (state.listed, state.site_size) = (vec![0], 1));
+        let _guard = deployment
+            .client()
+            .lock("x")
+            .lock()
+            .await
+            .expect("it is free");
+        sleep(SPARE_SEARCH).await;
+        assert_eq!(deployment.state.borrow().handshakes, 2);
+    });
+}
+
+#[test]
+fn a_holder_reaches_a_promoted_site_without_waiting_for_its_demoted_connections() {
+    for seed in (seed()..).take(10) {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::TwoSites, Login::Certificate, WAN);
+            let client = deployment.client();
+            let _guard = client.lock("x").lock().await.expect("it is free");
+            until_spares(&deployment).await;
+
+            deployment.change(|state| state.primary_site = Some(1));
+            let put = client.with_deadline(secs(2)).put("k", "").await;
+            assert!(put.is_ok(), "seed {seed}: {put:?}");
+        });
+    }
+}
+
+#[test]
+fn an_expiring_lease_is_not_renewed_ever_faster() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::GrpcProxy, Login::None, Duration::ZERO);
+        let client = deployment.client();
+        let session = client.session(secs(10)).await.expect("it is healthy");
+        deployment.change(|state| state.health.fill(Health::Silent));
+        session.lost().await;
+        let renewals = deployment.silent_picks(&client);
+        assert!(renewals <= 20, "{renewals} renewals");
+    });
+}
+
+#[test]
 fn logins_that_a_proxy_gives_to_a_silent_member_cost_no_lock() {
     in_virtual_time(async {
         let deployment = network::deploy(Topology::GrpcProxy, Login::Password, WAN);
@@ -455,7 +571,7 @@ fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
             hasty.range(read).await.expect("it needs no leader");
         }
         let dials = deployment.state.borrow().dials;
-        // One for each member, and from 14 s on those of the backoff: after 4 s, 6 s, and then 8 s.
+        // The pauses double from a second or two to 16 s.
         assert!(dials <= 3 + 7, "{dials} dials in a minute");
     });
 }

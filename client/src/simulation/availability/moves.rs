@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::deployment::{Deployment, Health, Login, Topology};
+use super::deployment::{Deployment, Health, Login, Route, Topology};
 use super::events::{Event, drain};
 use super::{Application, SITE_SIZE, WAN, network, until_spares};
 use crate::simulation::{in_virtual_time, secs};
@@ -130,12 +130,8 @@ fn a_move_gets_past_a_silent_member_and_returns_if_no_other_works() {
 fn a_server_that_refuses_connections_after_its_goaway_renews_leases_until_it_restarts() {
     in_virtual_time(async {
         let deployment = network::deploy(Topology::MemberList, Login::None, WAN);
-        let guard = deployment
-            .client()
-            .lock("x")
-            .lock()
-            .await
-            .expect("it is free");
+        let client = deployment.client_with(|it| it.spare_connection(false));
+        let guard = client.lock("x").lock().await.expect("it is free");
         sleep(secs(2)).await;
         let member = member_in_use(&deployment).expect("it is connected");
         deployment.change(|state| state.accepts_connections = false);
@@ -146,6 +142,46 @@ fn a_server_that_refuses_connections_after_its_goaway_renews_leases_until_it_res
         deployment.change(|state| state.accepts_connections = true);
         sleep(Duration::from_millis(500)).await;
         assert!(guard.held() && member_in_use(&deployment) != Some(member));
+    });
+}
+
+/// Proxies send GOAWAY that often under load.
+#[test]
+fn frequent_goaways_do_not_each_stall_the_calls_at_an_unreachable_endpoint() {
+    in_virtual_time(async {
+        let routes = vec![Route::Member(0), Route::Member(1)];
+        let deployment = network::deploy_routes(routes, Login::None, Duration::ZERO);
+        deployment.change(|state| state.unreachable = vec![1]);
+        let (client, mut stalls) = (deployment.client(), 0);
+        for _ in 0..20 {
+            let began = Instant::now();
+            client.put("k", "").await.expect("a member serves");
+            stalls += usize::from(began.elapsed() > Duration::from_millis(200));
+            sleep(secs(2)).await;
+            drain(&deployment, Some(0)).await;
+        }
+        assert!(stalls <= 1, "{stalls} calls have stalled");
+    });
+}
+
+#[test]
+fn frequent_goaways_do_not_prevent_a_spare_for_ever() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::None, Duration::ZERO);
+        let _guard = deployment
+            .client()
+            .lock("x")
+            .lock()
+            .await
+            .expect("it is free");
+        let mut spares = 0;
+        for _ in 0..40 {
+            sleep(secs(10)).await;
+            let open = (0..SITE_SIZE).flat_map(|it| deployment.connections(Some(it)));
+            spares += usize::from(open.count() == 2);
+            drain(&deployment, member_in_use(&deployment)).await;
+        }
+        assert!(spares > 1, "it has had only its first spare");
     });
 }
 

@@ -202,10 +202,10 @@ fn slow_responses_do_not_separate_the_probes_of_a_watch_from_renewals() {
         sleep(SETTLE).await;
         deployment.costs.cpus[0].take_count();
 
-        // Renewals are between 3 and 3.33 s apart, and the probes of the spare at least 40 s.
+        // Renewals are between 3.7 and 4.03 s apart, and the probes of the spare at least 40 s.
         sleep(secs(600)).await;
         let packets = deployment.costs.cpus[0].take_count();
-        assert!((180..=215).contains(&packets), "{packets}");
+        assert!((149..=177).contains(&packets), "{packets}");
     });
 }
 

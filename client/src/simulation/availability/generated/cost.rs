@@ -3,10 +3,13 @@
 
 use tokio::time::Instant;
 
-use super::super::deployment::{Contact, ContactKind, Deployment};
+use super::super::deployment::{Contact, ContactKind, Deployment, Route};
 use super::faults::Change;
 
-pub(super) struct Cost([Budget; 3]);
+pub(super) struct Cost<'a> {
+    deployment: &'a Deployment,
+    budgets: [Budget; 3],
+}
 
 /// A token bucket.
 struct Budget {
@@ -17,30 +20,50 @@ struct Budget {
     updated: Instant,
 }
 
-impl Cost {
-    pub(super) fn new(deployment: &Deployment) -> Cost {
+impl<'a> Cost<'a> {
+    pub(super) fn new(deployment: &'a Deployment) -> Cost<'a> {
         let state = deployment.state.borrow();
         let addresses = deployment
             .routes
             .iter()
             .flat_map(|it| state.ports(*it))
             .count() as f64;
-        Cost([
+        let budgets = [
             Budget::new(ContactKind::Dial, 10.0 * addresses, 4.0 * addresses),
-            Budget::new(ContactKind::Handshake, addresses + 5.0, 1.0 / 8.0),
+            Budget::new(ContactKind::Handshake, addresses + 6.0, 1.0 / 7.0),
             Budget::new(ContactKind::Probe, 6.0, 1.0),
-        ])
+        ];
+        Cost {
+            deployment,
+            budgets,
+        }
     }
 
     pub(super) fn follow(&mut self, change: Change) {
         if change != Change::None {
-            self.0.iter_mut().for_each(|it| it.left = it.burst);
+            self.refill();
         }
     }
 
     pub(super) fn charge(&mut self, contact: &Contact) -> Result<(), String> {
-        let budget = self.0.iter_mut().find(|it| it.kind == contact.kind);
+        // A gRPC proxy can give any call to a failed member. To the client, each is a new fault.
+        let is_miss = matches!(contact.kind, ContactKind::Miss | ContactKind::SilentMiss);
+        if is_miss
+            && self.deployment.routes[contact.address.endpoint] == Route::GrpcProxy
+            && self
+                .deployment
+                .serving_addresses()
+                .contains(&contact.address)
+        {
+            self.refill();
+        }
+
+        let budget = self.budgets.iter_mut().find(|it| it.kind == contact.kind);
         budget.map_or(Ok(()), |it| it.spend(contact.time))
+    }
+
+    fn refill(&mut self) {
+        self.budgets.iter_mut().for_each(|it| it.left = it.burst);
     }
 }
 

@@ -17,6 +17,8 @@ use crate::simulation::secs;
 
 /// The time in which calls and watches notice that their connection is silent.
 const NOTICE: Duration = Duration::from_secs(10);
+/// The same for a watch after a slow renewal, which an earlier fault may have caused.
+const SLOW_NOTICE: Duration = Duration::from_secs(14);
 /// It doubles with each further handshake of an outage.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const MAX_PAUSE: Duration = Duration::from_secs(16);
@@ -134,6 +136,7 @@ impl<'a> Progress<'a> {
             // A member without a leader does not refuse a renewal, so each miss is silent.
             Waiter::Renewal { ttl } if faults > 1 => failed.max(self.last_miss) + ttl * 36 / 100,
             Waiter::Renewal { ttl } => failed.max(self.last_miss) + ttl * 15 / 100,
+            Waiter::Watch if faults > 1 => failed.max(self.last_silent_miss) + SLOW_NOTICE,
             Waiter::Watch | Waiter::Call => failed.max(self.last_silent_miss) + NOTICE,
         };
         let pause = FIRST_PAUSE * (1 << handshakes.saturating_sub(1).min(8));

@@ -36,6 +36,8 @@ impl Situation {
             login: any([Login::None, Login::Certificate, Login::Password]),
             work: Work {
                 ttl: any([None, Some(secs(10)), Some(secs(10)), Some(secs(30))]),
+                keeps_spare: !one_in(8),
+                has_local_reads: one_in(4),
                 has_watch: fastrand::bool(),
                 calls: any([Calls::None, Calls::RareReads, Calls::SteadyWrites]),
             },

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::super::deployment::Deployment;
 use crate::mutex::Mutex;
 use crate::simulation::{assert_outage, millis, secs};
-use crate::{Client, KeyRange, Notice, Session, Watch};
+use crate::{Client, KeyRange, Notice, Range, Session, Watch};
 
 const WATCHED_KEY: &str = "watched";
 
@@ -16,6 +16,9 @@ const WATCHED_KEY: &str = "watched";
 pub(super) struct Work {
     /// That of its session, if it has one.
     pub ttl: Option<Duration>,
+    pub keeps_spare: bool,
+    /// A member without a leader serves these, which must not keep the client there.
+    pub has_local_reads: bool,
     pub has_watch: bool,
     pub calls: Calls,
 }
@@ -48,9 +51,13 @@ pub(super) struct Workload {
 
 impl Workload {
     pub(super) fn start(deployment: &Deployment, work: Work) -> Arc<Workload> {
-        let (this, client) = (Arc::<Workload>::default(), deployment.client());
+        let this = Arc::<Workload>::default();
+        let client = deployment.client_with(|it| it.spare_connection(work.keeps_spare));
         if let Some(ttl) = work.ttl {
             tokio::spawn(this.clone().keep_session(client.clone(), ttl));
+        }
+        if work.has_local_reads {
+            tokio::spawn(read_locally(client.clone()));
         }
         if work.has_watch {
             tokio::spawn(this.clone().watch(client.clone(), deployment.clone()));
@@ -139,5 +146,18 @@ impl Workload {
                 }
             }
         }
+    }
+}
+
+async fn read_locally(client: Client) {
+    loop {
+        let read = Range {
+            serializable: true,
+            ..Range::new(KeyRange::key("key"))
+        };
+        if let Err(error) = client.range(read).await {
+            assert_outage(&error);
+        }
+        sleep(millis(400)).await;
     }
 }
