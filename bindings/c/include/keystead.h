@@ -930,6 +930,11 @@ typedef struct ks_connect_options {
    * resolver or a cache fails with `KS_ERROR_KIND_UNAVAILABLE` until it is loaded.
    */
   bool offline_start;
+  /**
+   * Unless it is 0, a client with a session keeps no spare connection to a second member, for a proxy with a connection
+   * limit. A `bool` would lie in bytes that programs for earlier releases do not initialise.
+   */
+  uint64_t no_spare_connection;
 } ks_connect_options;
 
 /**

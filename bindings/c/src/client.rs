@@ -60,6 +60,9 @@ pub struct ks_connect_options {
     /// Like `lazy`, and registrations, resolvers, caches and watches also start while the cluster is down. Reading a
     /// resolver or a cache fails with `KS_ERROR_KIND_UNAVAILABLE` until it is loaded.
     pub offline_start: flag,
+    /// Unless it is 0, a client with a session keeps no spare connection to a second member, for a proxy with a connection
+    /// limit. A `bool` would lie in bytes that programs for earlier releases do not initialise.
+    pub no_spare_connection: u64,
 }
 
 // SAFETY: it begins with its size, and has only numbers, flags and pointers.
@@ -115,6 +118,7 @@ unsafe fn connect(endpoints: Option<Vec<String>>, given: &ks_connect_options) ->
             dial_timeout: time(given.dial_timeout_ms)?,
             sync_interval: time(given.sync_interval_ms)?,
             nameservers: texts(given.nameservers, given.nameservers_len)?,
+            spare_connection: Some(given.no_spare_connection == 0),
         })
     }
 }

@@ -40,6 +40,8 @@ pub struct Connect {
     pub sync_interval: Option<Duration>,
     /// Addresses such as `10.0.0.2:53`.
     pub nameservers: Vec<String>,
+    /// See [`ClientBuilder::spare_connection`].
+    pub spare_connection: Option<bool>,
 }
 
 impl Connect {
@@ -55,9 +57,10 @@ impl Connect {
             .as_ref()
             .is_some_and(|it| it.iter().any(|it| !it.is_empty()));
 
+        let keeps_spare = self.spare_connection.unwrap_or(true);
         let mut options = self.options()?;
         options.program = program.unwrap_or(options.program);
-        let mut builder = Client::builder(options);
+        let mut builder = Client::builder(options).spare_connection(keeps_spare);
         if let Some(directory) = directory {
             builder = builder
                 .follow_profile(directory)

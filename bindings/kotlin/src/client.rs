@@ -56,6 +56,7 @@ fn open(args: &mut Arguments<'_>) -> Result<Method> {
         sync_interval: args.limit()?,
         nameservers: args.list(Arguments::text)?,
         profile: args.optional(Arguments::text)?.map(Into::into),
+        spare_connection: Some(args.flag()?),
     };
     // It connects with its first call, so this does no I/O.
     let client = Client::open(connect.builder(None)?, false).wait(None, || false)?;

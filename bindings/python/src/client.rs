@@ -20,7 +20,8 @@ impl Client {
     /// Creates a client. The call returns it.
     #[staticmethod]
     #[pyo3(signature = (endpoints, *, user, password, ca, cert, key, server_name, insecure_skip_verify, namespace, deadline,
-        requires_leader, dial_timeout, sync_interval, nameservers, profile, from_env, lazy, offline_start = false))]
+        requires_leader, dial_timeout, sync_interval, nameservers, profile, from_env, lazy, offline_start = false,
+        spare_connection = true))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -45,6 +46,7 @@ impl Client {
         from_env: bool,
         lazy: bool,
         offline_start: bool,
+        spare_connection: bool,
     ) -> PyResult<Call> {
         let connect = Connect {
             endpoints,
@@ -62,6 +64,7 @@ impl Client {
             requires_leader,
             dial_timeout: length(dial_timeout),
             sync_interval: length(sync_interval),
+            spare_connection: Some(spare_connection),
             nameservers: nameservers.unwrap_or_default(),
         };
         let builder = connect.builder(script(py)).map_err(refused)?;

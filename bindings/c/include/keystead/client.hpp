@@ -51,6 +51,9 @@ struct ConnectOptions {
     /// Like `lazy`, and registrations, resolvers, caches and watches also start while the cluster is down. Reading a
     /// resolver or a cache fails with `ErrorKind::Unavailable` until it is loaded.
     bool offline_start = false;
+    /// A client with a session keeps a spare connection to a second member. Turn it off for a proxy with a connection
+    /// limit.
+    bool spare_connection = true;
 };
 
 /// How calls behave. What is not set stays as it is.
@@ -111,6 +114,7 @@ inline ks_call* connect(const std::string& endpoints, const ConnectOptions& opti
     raw.lazy = options.lazy;
     raw.profile = optional_text(options.profile);
     raw.offline_start = options.offline_start;
+    raw.no_spare_connection = options.spare_connection ? 0 : 1;
     return ks_connect(options.from_env ? optional_text(endpoints) : endpoints.c_str(), &raw);
 }
 

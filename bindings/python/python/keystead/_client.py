@@ -64,6 +64,7 @@ class Client(ClientMethods, Blocking):
         from_env: bool = False,
         lazy: bool = False,
         offline_start: bool = False,
+        spare_connection: bool = True,
     ) -> None:
         """Connects to one of the endpoints, chosen at random. With `lazy=True` it connects with its first call.
 
@@ -78,6 +79,9 @@ class Client(ClientMethods, Blocking):
 
         With `offline_start=True`, the client and its registrations, resolvers, caches, candidates and watches also
         start while the cluster is down. Reading a resolver or a cache raises `Unavailable` until it is loaded.
+
+        A client with a session keeps a spare connection to a second member. `spare_connection=False` turns that off,
+        for a proxy with a connection limit.
 
         Raises `Unavailable` if no endpoint responded, `InvalidArgument` if an endpoint is not a valid URL.
         """
@@ -100,6 +104,7 @@ class Client(ClientMethods, Blocking):
             from_env=from_env,
             lazy=lazy,
             offline_start=offline_start,
+            spare_connection=spare_connection,
         )
         super().__init__(self._run(call))
 
@@ -237,6 +242,7 @@ class AsyncClient(ClientMethods, OnLoop):
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,
         offline_start: bool = False,
+        spare_connection: bool = True,
     ) -> None:
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
         call.
@@ -260,6 +266,7 @@ class AsyncClient(ClientMethods, OnLoop):
             from_env=from_env,
             lazy=True,
             offline_start=offline_start,
+            spare_connection=spare_connection,
         )
         # This call only checks the options, so waiting for it does not block the loop.
         super().__init__(call.wait())

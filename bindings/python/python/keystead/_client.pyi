@@ -460,6 +460,7 @@ class Client:
         from_env: bool = False,
         lazy: bool = False,
         offline_start: bool = False,
+        spare_connection: bool = True,
     ) -> None:
         """Connects to one of the endpoints, chosen at random. With `lazy=True` it connects with its first call.
 
@@ -474,6 +475,9 @@ class Client:
 
         With `offline_start=True`, the client and its registrations, resolvers, caches, candidates and watches also
         start while the cluster is down. Reading a resolver or a cache raises `Unavailable` until it is loaded.
+
+        A client with a session keeps a spare connection to a second member. `spare_connection=False` turns that off,
+        for a proxy with a connection limit.
 
         Raises `Unavailable` if no endpoint responded, `InvalidArgument` if an endpoint is not a valid URL.
         """
@@ -972,6 +976,7 @@ class AsyncClient:
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,
         offline_start: bool = False,
+        spare_connection: bool = True,
     ) -> None:
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
         call.

@@ -44,6 +44,7 @@ class ConnectOptions(TypedDict, total=False):
     profile: str | PathLike[str] | None
     from_env: bool
     offline_start: bool
+    spare_connection: bool
 
 
 class ClientOptions(ConnectOptions, total=False):

@@ -57,6 +57,9 @@ public open class ClientOptions internal constructor() {
      */
     public var offlineStart: Boolean = false
 
+    /** A client with a session keeps a spare connection to a second member. Turn it off for a proxy with a connection limit. */
+    public var spareConnection: Boolean = true
+
     internal fun request(endpoints: List<String>) = Request("Client.open")
         .optional(endpoints.takeIf { it.isNotEmpty() || !fromEnv }) { texts(it) }
         .flag(fromEnv)
@@ -74,5 +77,6 @@ public open class ClientOptions internal constructor() {
         .limit(syncInterval)
         .texts(nameservers)
         .optional(profile) { text(it.toString()) }
+        .flag(spareConnection)
         .flag(offlineStart)
 }

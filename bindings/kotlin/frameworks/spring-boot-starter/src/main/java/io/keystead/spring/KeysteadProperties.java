@@ -86,6 +86,11 @@ public record KeysteadProperties(
         return Binder.get(environment).bind(PREFIX + ".offline-start", Boolean.class).orElse(false);
     }
 
+    /** Not a component of the record either. */
+    private static boolean keepsSpare(Environment environment) {
+        return Binder.get(environment).bind(PREFIX + ".spare-connection", Boolean.class).orElse(true);
+    }
+
     /** The keys that hold whole files. Not a component of {@link Config}, whose constructor is public. */
     static List<String> configFiles(Environment environment) {
         return Binder.get(environment).bind(PREFIX + ".config.files", Bindable.listOf(String.class)).orElse(List.of());
@@ -96,6 +101,7 @@ public record KeysteadProperties(
         return new Client(endpoints, options -> {
             options.setFromEnv(endpoints.isEmpty());
             options.setOfflineStart(startsOffline(environment));
+            options.setSpareConnection(keepsSpare(environment));
             profileOption(System.getenv("KEYSTEAD_PROFILE")).ifPresent(options::setProfile);
             given(user).ifPresent(options::setUser);
             given(password).ifPresent(options::setPassword);
