@@ -24,6 +24,9 @@ pub struct Plan {
     clients: u32,
     /// The directory with the endpoints and certificates.
     profile: PathBuf,
+    /// Keep no spare connection.
+    #[arg(long)]
+    no_spare: bool,
 }
 
 /// Runs until the process is killed.
@@ -32,7 +35,9 @@ pub async fn run(plan: &Plan) -> Result<()> {
     let mut starts = interval(RAMP_UP / plan.clients);
     for number in 0..plan.clients {
         starts.tick().await;
-        let client = Client::lazy(ConnectOptions::from_profile(&plan.profile)?)?;
+        let client = Client::builder(ConnectOptions::from_profile(&plan.profile)?)
+            .spare_connection(!plan.no_spare)
+            .lazy()?;
         tokio::spawn(hold(client, number, restarted.clone()));
     }
 
