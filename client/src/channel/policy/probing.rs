@@ -220,10 +220,14 @@ impl Policy {
             Goal::Spare => "dialling, to find a spare connection",
             Goal::Rebalancing => "dialling, to return to the first member",
         };
-        // A known spare gets a call that its member serves alone, which costs a fraction as much.
-        let proof = match goal {
-            Goal::Spare => Proof::HasLeader,
-            Goal::Rebalancing => Proof::IsPrimary,
+        // A spare in good standing gets a call that its member serves alone, which costs less.
+        // Check: `a_holder_reaches_a_promoted_site`.
+        let state = open
+            .and_then(|id| self.position(id))
+            .map(|it| self.open[it].state);
+        let proof = match (goal, state) {
+            (Goal::Spare, Some(State::Spare)) => Proof::HasLeader,
+            _ => Proof::IsPrimary,
         };
         self.actions.extend(open.map(|id| Action::Probe(id, proof)));
         let id = open.or_else(|| Some(self.dial(address?, reason)));

@@ -376,7 +376,7 @@ impl State {
         method: &str,
         requires_leader: bool,
     ) -> Option<Refusal> {
-        let on_standbys = ["Authenticate", "Status", "Watch"].contains(&method);
+        let on_standbys = ["Authenticate", "MemberList", "Status", "Watch"].contains(&method);
         let message = if self.health[member] == Health::Down {
             "the proxy cannot connect"
         } else if self.primary_site != Some(member / self.site_size) && !on_standbys {

@@ -506,7 +506,7 @@ fn the_search_for_a_spare_costs_a_single_member_one_handshake() {
 }
 
 #[test]
-fn a_holder_reaches_a_promoted_site_without_waiting_for_its_demoted_connections() {
+fn a_holder_reaches_a_promoted_site_at_once_and_keeps_no_spare_at_the_demoted_one() {
     for seed in (seed()..).take(10) {
         with_seed(seed, async {
             let deployment = network::deploy(Topology::TwoSites, Login::Certificate, WAN);
@@ -517,6 +517,10 @@ fn a_holder_reaches_a_promoted_site_without_waiting_for_its_demoted_connections(
             deployment.change(|state| state.primary_site = Some(1));
             let put = client.with_deadline(secs(2)).put("k", "").await;
             assert!(put.is_ok(), "seed {seed}: {put:?}");
+
+            sleep(2 * SETTLE).await;
+            let demoted = (0..SITE_SIZE).flat_map(|it| deployment.connections(Some(it)));
+            assert_eq!(demoted.count(), 0, "seed {seed}: a standby is no spare");
         });
     }
 }
