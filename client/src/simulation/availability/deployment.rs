@@ -63,7 +63,9 @@ pub(super) enum ContactKind {
     Handshake,
     /// A health check, or a call on a spare connection.
     Probe,
-    /// A dial or a request has met a member that does not serve.
+    /// A dial has met a member that does not serve.
+    MissedDial,
+    /// A request has met such a member, which responds.
     Miss,
     /// A request was acknowledged, but nothing will respond to it.
     SilentMiss,

@@ -116,7 +116,7 @@ impl Deployment {
         }
 
         if !self.state.borrow().serves(member) {
-            self.record_contact(ContactKind::Miss, address, Some(member));
+            self.record_contact(ContactKind::MissedDial, address, Some(member));
         }
         let is_unreachable = || self.state.borrow().unreachable.contains(&member);
         let (is_proxied, mut pause) = (self.terminates_tcp(address), SYN_TIMEOUT);

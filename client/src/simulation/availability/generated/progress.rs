@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::super::deployment::{Address, Contact, ContactKind, Deployment};
+use super::super::deployment::{Address, Contact, ContactKind, Deployment, Route};
 use super::STEP;
 use super::faults::Change;
 use super::workload::{Waiter, Workload};
@@ -91,8 +91,11 @@ impl<'a> Progress<'a> {
         } = *contact;
         match (kind, &mut self.outage) {
             (ContactKind::Handshake, Some(outage)) => outage.handshakes += 1,
-            (ContactKind::Miss | ContactKind::SilentMiss, _) => {
-                let is_bad_luck = self.serving.contains(&address);
+            (ContactKind::MissedDial | ContactKind::Miss | ContactKind::SilentMiss, _) => {
+                // Only a gRPC proxy chooses anew for each request.
+                let is_choice = kind == ContactKind::MissedDial
+                    || self.deployment.routes[address.endpoint] == Route::GrpcProxy;
+                let is_bad_luck = is_choice && self.serving.contains(&address);
                 if self.excused.insert((address, member)) || is_bad_luck {
                     self.last_miss = time;
                     if kind == ContactKind::SilentMiss {
