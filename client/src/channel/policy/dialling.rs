@@ -79,7 +79,12 @@ impl Policy {
         // Check: `idle_time_does_not_add_to_the_backoff`.
         let last_wait = self.failover.last_wait.replace(self.now);
         if last_wait.is_none_or(|it| self.now > it + BACKOFF_RESET) {
-            (self.failover.began, self.failover.handshakes) = (Some(self.now), 0);
+            let running = self
+                .dials
+                .iter()
+                .filter(|it| it.stage == Stage::Handshaking);
+            self.failover.handshakes = running.count() as u32;
+            self.failover.began = Some(self.now);
         }
         if !self.is_before(self.probation_end()) {
             self.suspect_unanswered_spare();
