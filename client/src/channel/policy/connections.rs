@@ -172,10 +172,15 @@ impl Policy {
     }
 
     pub(super) fn responded(&mut self, index: usize, proof: Proof, member: Option<Member>) {
+        let awaits_renewal = self.has_session() && self.hedging.is_renewal_late;
         let open = &mut self.open[index];
         open.member = open.member.or(member);
         // A member without a leader serves some calls. Check: `without_a_leader_dials_back_off`.
         if open.fault().is_some_and(|it| !it.is_disproved_by(proof)) {
+            return;
+        }
+        // It does not refuse a renewal, but lets it wait. Check: `generated`.
+        if awaits_renewal && proof < Proof::HasLeader {
             return;
         }
         if proof == Proof::IsPrimary {

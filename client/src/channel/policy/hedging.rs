@@ -21,6 +21,8 @@ pub(super) struct Hedging {
     previous_round_trip: Duration,
     /// See [`FAILOVER_WINDOW`].
     failover_window_end: Option<Instant>,
+    /// A renewal was late, and none has been confirmed since.
+    pub is_renewal_late: bool,
     /// How much longer than the earliest delay the last late renewal was given.
     pub extra_wait: Duration,
 }
@@ -28,10 +30,12 @@ pub(super) struct Hedging {
 impl Hedging {
     pub(super) fn renewed(&mut self, round_trip: Duration) {
         self.previous_round_trip = std::mem::replace(&mut self.round_trip, round_trip);
+        self.is_renewal_late = false;
         self.extra_wait = Duration::ZERO;
     }
 
     pub(super) fn renewal_late(&mut self, hedge: Hedge) {
+        self.is_renewal_late = true;
         self.extra_wait = hedge.delay.saturating_sub(earliest_delay(hedge.remaining));
     }
 }
