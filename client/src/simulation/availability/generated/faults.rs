@@ -5,16 +5,19 @@ use std::ops::Range;
 use std::sync::Weak;
 use std::time::Duration;
 
-use super::super::deployment::{Deployment, Health, Proxy};
+use super::super::deployment::{Deployment, Health, Proxy, State};
 use crate::simulation::{millis, one_in, secs};
 
 /// How long a busy member takes for a handshake.
 const SLOW_HANDSHAKE: Duration = Duration::from_secs(8);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Fault {
     pub kind: FaultKind,
     pub members: Vec<usize>,
+    /// It affects the members to which the client is connected at its start instead, if there are any.
+    /// In a large cluster, chance alone rarely hits exactly those.
+    pub follows_client: bool,
     pub during: Range<Duration>,
 }
 
@@ -54,6 +57,44 @@ impl FaultKind {
     ];
 }
 
+impl Fault {
+    fn begin(&mut self, deployment: &Deployment) {
+        let state = deployment.state.borrow();
+        let open = state
+            .connections
+            .iter()
+            .filter(|it| it.1.strong_count() > 0);
+        let in_use = Vec::from_iter(open.filter_map(|(member, _)| *member));
+        if self.follows_client && !in_use.is_empty() {
+            println!("{:?} affects {in_use:?}", self.kind);
+            self.members = in_use;
+        }
+        self.strike_connections(&state);
+    }
+
+    fn strike_connections(&self, state: &State) {
+        let is_affected =
+            |member: Option<usize>| member.is_some_and(|it| self.members.contains(&it));
+        for wire in state.wires.iter().filter_map(Weak::upgrade) {
+            let dies = match self.kind {
+                FaultKind::PowerLoss | FaultKind::PartitionFromClient => is_affected(wire.member),
+                FaultKind::DeadConnections => {
+                    (is_affected(wire.member) || wire.member.is_none()) && !one_in(5)
+                }
+                _ => false,
+            };
+            if dies {
+                wire.kill();
+            }
+        }
+        for (member, go_away) in &state.connections {
+            if self.kind == FaultKind::Drain && (is_affected(*member) || member.is_none()) {
+                go_away.upgrade().inspect(|it| it.notify_one());
+            }
+        }
+    }
+}
+
 /// What has happened in one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
@@ -64,7 +105,7 @@ pub(super) enum Change {
 
 pub(super) struct Faults<'a> {
     deployment: &'a Deployment,
-    faults: &'a [Fault],
+    faults: Vec<Fault>,
     /// What is listed without a fault.
     listed: Vec<usize>,
     /// The time of the last step.
@@ -73,10 +114,10 @@ pub(super) struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(deployment: &'a Deployment, faults: &'a [Fault]) -> Faults<'a> {
+    pub(super) fn new(deployment: &'a Deployment, faults: &[Fault]) -> Faults<'a> {
         Faults {
             deployment,
-            faults,
+            faults: faults.to_vec(),
             listed: deployment.state.borrow().listed.clone(),
             now: Duration::ZERO,
             election_end: None,
@@ -96,8 +137,8 @@ impl<'a> Faults<'a> {
             true => Change::FaultEnded,
             false => Change::None,
         };
-        for fault in self.faults.iter().filter(|it| is_now(it.during.start)) {
-            self.strike_connections(fault);
+        for fault in self.faults.iter_mut().filter(|it| is_now(it.during.start)) {
+            fault.begin(self.deployment);
             change = Change::FaultBegan;
         }
 
@@ -107,29 +148,6 @@ impl<'a> Faults<'a> {
         }
         self.elect();
         change
-    }
-
-    fn strike_connections(&self, fault: &Fault) {
-        let state = self.deployment.state.borrow();
-        let is_affected =
-            |member: Option<usize>| member.is_some_and(|it| fault.members.contains(&it));
-        for wire in state.wires.iter().filter_map(Weak::upgrade) {
-            let dies = match fault.kind {
-                FaultKind::PowerLoss | FaultKind::PartitionFromClient => is_affected(wire.member),
-                FaultKind::DeadConnections => {
-                    (is_affected(wire.member) || wire.member.is_none()) && !one_in(5)
-                }
-                _ => false,
-            };
-            if dies {
-                wire.kill();
-            }
-        }
-        for (member, go_away) in &state.connections {
-            if fault.kind == FaultKind::Drain && (is_affected(*member) || member.is_none()) {
-                go_away.upgrade().inspect(|it| it.notify_one());
-            }
-        }
     }
 
     fn apply_lasting_effects(&self) {

@@ -71,8 +71,10 @@ fn draw_routes(members: usize) -> Vec<Route> {
         ])
     };
     let (usual_kind, is_mixed) = (draw_kind(), one_in(4));
-    let endpoints = any([(0..members).collect(), some_of(members)]).into_iter();
-    let routes = endpoints.map(|member| match is_mixed {
+    // A cluster that has grown often keeps the list of its first three members.
+    let first = (0..members.min(3)).collect();
+    let endpoints = any([(0..members).collect(), first, some_of(members)]);
+    let routes = endpoints.into_iter().map(|member| match is_mixed {
         true => draw_kind()(member),
         false => usual_kind(member),
     });
@@ -88,6 +90,7 @@ fn draw_faults(members: usize) -> Vec<Fault> {
         faults.push(Fault {
             kind: any(FaultKind::ALL),
             members: any([one, some_of(members), (0..members).collect()]),
+            follows_client: one_in(3),
             during: start..start + millis(any([2000, 10_000, 40_000])),
         });
         start += millis(any([1, 3000, 10_000, 30_000]));
