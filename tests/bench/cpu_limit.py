@@ -36,6 +36,8 @@ def cpu_limit() -> Iterator[CpuLimit]:
         print(f"skipped: cannot create a cgroup: {error}")
         sys.exit(SKIPPED)
     try:
+        # The highest weight keeps other work on the machine from taking the CPU that the limit allows.
+        (group / ("cpu.shares" if is_v1 else "cpu.weight")).write_text("100000" if is_v1 else "10000")
         yield CpuLimit(group / "cpu.cfs_quota_us", "-1") if is_v1 else CpuLimit(group / "cpu.max", "max")
     finally:
         group.rmdir()
