@@ -8,14 +8,12 @@ use keystead_state::Refusal;
 use tokio::time::Instant;
 
 use super::leader_request;
+use super::leader_search::LeaderSearch;
 use crate::lease::{Lessor, Remaining, Renewal};
 
-/// How long to wait before the next attempt when there is no leader, or when the leader or this
-/// member has yet to apply a change of the lease.
+/// How long to wait before asking again when the leader or this member has yet to apply a change of the
+/// lease.
 const LEADER_INTERVAL: Duration = Duration::from_millis(100);
-/// The shortest pause of a renewal. Pauses grow up to [`LEADER_INTERVAL`], because a failover may
-/// take only milliseconds.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
 
 /// Asks the leader about leases. If this member leads, it asks the member's own lessor.
 #[derive(Clone)]
@@ -23,6 +21,7 @@ pub struct Renewals {
     consensus: Consensus,
     lessor: Arc<Lessor>,
     limit: Duration,
+    search: Arc<LeaderSearch>,
 }
 
 impl Renewals {
@@ -34,6 +33,7 @@ impl Renewals {
             consensus,
             lessor,
             limit,
+            search: Arc::default(),
         }
     }
 
@@ -42,26 +42,23 @@ impl Renewals {
     /// # Errors
     /// [`Refusal::NoLeader`] when no leader responded in time. The lease may have been renewed.
     pub async fn renew(&self, id: i64, urgency: Urgency) -> Result<Renewal, Refusal> {
-        let (began, mut paused) = (Instant::now(), Duration::ZERO);
-        loop {
-            let renewal = match self.lessor.renew(id).await {
-                // Boxed, so that the leader's renewals do not pay for the size of this future.
-                Renewal::NotLeading => Box::pin(self.renew_at_leader(id, urgency)).await,
-                // This member may have been suspended and not know yet that another one leads and
-                // keeps the lease.
-                _ if !self.consensus.confirm_leadership().await => Err(Refusal::NoLeader),
-                Renewal::Gone => self.renew_when_current(id).await,
-                alive => Ok(alive),
-            };
-            if renewal.is_ok() {
-                return renewal;
-            }
-            if began.elapsed() >= self.limit {
-                return Err(Refusal::NoLeader);
-            }
-            let pause = (paused / 2).clamp(FIRST_PAUSE, LEADER_INTERVAL);
-            tokio::time::sleep(pause).await;
-            paused += pause;
+        let deadline = Instant::now() + self.limit;
+        let attempt = || self.try_to_renew(id, urgency);
+        match attempt().await {
+            Ok(renewal) => Ok(renewal),
+            Err(_) => Box::pin(self.search.retry(deadline, attempt)).await,
+        }
+    }
+
+    async fn try_to_renew(&self, id: i64, urgency: Urgency) -> Result<Renewal, Refusal> {
+        match self.lessor.renew(id).await {
+            // Boxed, so that the leader's renewals do not pay for the size of this future.
+            Renewal::NotLeading => Box::pin(self.renew_at_leader(id, urgency)).await,
+            // This member may have been suspended and not know yet that another one leads and
+            // keeps the lease.
+            _ if !self.consensus.confirm_leadership().await => Err(Refusal::NoLeader),
+            Renewal::Gone => self.renew_when_current(id).await,
+            alive => Ok(alive),
         }
     }
 
