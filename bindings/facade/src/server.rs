@@ -52,7 +52,7 @@ impl Server {
         let held = match &mut *slot {
             Some(held) => held,
             none => {
-                let held = none.insert(Launcher::new(self.options.directory.clone())?);
+                let held = none.insert(Launcher::new(&self.options)?);
                 self.location.store(Some(Arc::new(Location {
                     endpoint: held.endpoint(),
                     data: held.directory().to_owned(),

@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from testbed import until
+from testbed import free_port, until
 
 from keystead import AsyncClient, Client, ClientOptions, ConnectOptions, Server, ServerStartError
 
@@ -357,3 +357,22 @@ def test_client_and_async_client_accept_the_options_of_their_classes(server: Ser
         server.client(deadline=[])  # type: ignore[arg-type]
     with pytest.raises(TypeError):
         server.async_client(lazy=True)  # type: ignore[call-arg]
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "--listen-client-urls=http://127.0.0.1:{port}",
+        "--listen-client-urls http://0.0.0.0:{port}",
+        "--listen-client-urls=http://127.0.0.1:{other} -listen-client-urls=http://127.0.0.1:{port},http://127.0.0.1:{other}",
+    ],
+)
+def test_the_endpoint_is_the_one_that_the_arguments_choose(arguments: str) -> None:
+    port = free_port()
+    with Server(arguments=arguments.format(port=port, other=free_port()).split()) as server, server.client() as client:
+        assert [server.endpoint] == client.sync_endpoints() == [f"http://127.0.0.1:{port}"]
+
+
+def test_a_port_that_only_the_member_would_know_is_refused() -> None:
+    with pytest.raises(OSError, match="must not have port 0"):
+        Server(arguments=["--listen-client-urls=http://127.0.0.1:0"]).start()

@@ -1,6 +1,8 @@
 //! A real Keystead member for tests. It needs the feature `testing`, and the `keystead` binary on
 //! `PATH` or in the environment variable `KEYSTEAD_BIN`. Members do not run on Windows.
 
+#[cfg(unix)]
+mod client_urls;
 mod options;
 #[cfg(unix)]
 mod program;
@@ -57,7 +59,7 @@ impl TestServer {
     /// # Errors
     /// See [`TestServer::start`].
     pub async fn start_with(options: ServerOptions) -> Result<TestServer> {
-        let launcher = Launcher::new(options.directory.clone()).map_err(not_started)?;
+        let launcher = Launcher::new(&options).map_err(not_started)?;
         let server = TestServer {
             endpoint: launcher.endpoint(),
             launcher: Arc::new(Mutex::new(launcher)),

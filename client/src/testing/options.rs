@@ -19,6 +19,7 @@ pub struct ServerOptions {
     #[doc(hidden)]
     pub packaged: Option<PathBuf>,
     /// More arguments for `keystead serve`. They override those that the server passes itself.
+    /// With `--listen-client-urls`, the first of those URLs is the server's endpoint.
     pub arguments: Vec<String>,
     /// More environment variables. The member does not inherit this process's `ETCD_*` variables,
     /// which would set its flags.

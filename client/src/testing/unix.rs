@@ -19,6 +19,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
+use super::client_urls::chosen_url;
 use super::options::{ServerOptions, StartError};
 use super::program::find;
 use crate::platform::public::RegisteredDescriptor;
@@ -42,7 +43,9 @@ const LONGEST_DIRECTORY: usize = 80;
 pub struct Launcher {
     // Dropped first: the member must not write into a directory that is being deleted.
     process: Option<Process>,
-    client: ReservedPort,
+    endpoint: String,
+    /// The port of `endpoint`, unless the arguments have chosen one.
+    _client: ReservedPort,
     peer: ReservedPort,
     data: PathBuf,
     log: File,
@@ -51,7 +54,7 @@ pub struct Launcher {
 
 impl Launcher {
     /// Reserves ports and a directory. Starts nothing.
-    pub fn new(directory: Option<PathBuf>) -> io::Result<Launcher> {
+    pub fn new(options: &ServerOptions) -> io::Result<Launcher> {
         let parent = std::env::temp_dir();
         let parent = match parent.as_os_str().len() < LONGEST_DIRECTORY {
             true => parent,
@@ -67,9 +70,11 @@ impl Launcher {
             .append(true)
             .create(true)
             .open(log)?;
+        let (client, directory) = (ReservedPort::new()?, options.directory.clone());
         Ok(Launcher {
             process: None,
-            client: ReservedPort::new()?,
+            endpoint: chosen_url(&options.arguments)?.unwrap_or_else(|| url(client.port)),
+            _client: client,
             peer: ReservedPort::new()?,
             data: directory.unwrap_or_else(|| run.path().join("data")),
             log,
@@ -105,7 +110,7 @@ impl Launcher {
 
     /// The client URL.
     pub fn endpoint(&self) -> String {
-        url(self.client.port)
+        self.endpoint.clone()
     }
 
     /// The data directory.
@@ -164,7 +169,7 @@ impl Launcher {
     }
 
     fn command(&self, program: &Path, options: &ServerOptions) -> io::Result<Command> {
-        let (client, peer) = (url(self.client.port), url(self.peer.port));
+        let (client, peer) = (&self.endpoint, url(self.peer.port));
         let mut command = Command::new(program);
         if program.file_name().is_none_or(|name| name != "etcd") {
             command.args(["serve", "--stop-with-stdin"]);

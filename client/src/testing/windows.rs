@@ -1,7 +1,7 @@
 //! Stands in for the launcher on Windows, where no member can run.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::options::{ServerOptions, StartError};
 
@@ -11,7 +11,7 @@ pub enum Launcher {}
 
 #[allow(missing_docs, reason = "`unix.rs` describes the methods")]
 impl Launcher {
-    pub fn new(_directory: Option<PathBuf>) -> io::Result<Launcher> {
+    pub fn new(_: &ServerOptions) -> io::Result<Launcher> {
         let text = "the Keystead server does not run on Windows; start a member in WSL, in a container or on another machine, and \
                     connect to its address";
         Err(io::Error::new(io::ErrorKind::Unsupported, text))

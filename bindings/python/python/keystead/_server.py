@@ -51,7 +51,7 @@ class Server:
             `keystead-server`, `keystead` on PATH. A program named `etcd` is started with etcd's flags; it keeps running
             if this process is killed.
         arguments: more arguments for `keystead serve`, such as `["--max-txn-ops=1000"]`. They override those that this
-            class passes.
+            class passes. With `--listen-client-urls`, the first of those URLs is the `endpoint`.
         environment: more environment variables for the member. It does not inherit this process's `ETCD_*` variables,
             which would set its flags.
         start_timeout: how many seconds the start may take.
