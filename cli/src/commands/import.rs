@@ -21,7 +21,7 @@ use crate::terminal::notice;
 /// fit
 #[derive(Args)]
 #[command(after_help = "\
-It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. With --key, the file is one value, which `keystead get KEY --raw` returns. Otherwise nested maps become paths, such as db/hosts[0]. A list replaces the stored list whole.
+It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. With --key, a file of any format is one value, which `keystead get KEY --raw` returns. Otherwise nested maps become paths, such as db/hosts[0]. A list replaces the stored list whole.
 
 Example: keystead import application.yml --key config/application.yml --diff
 Example: keystead import application.yml --prefix config/app/ --prune --dry-run")]
@@ -32,8 +32,8 @@ pub struct Import {
     /// [default: by the file's name and shape]
     #[arg(long, value_name = "NAME")]
     format: Option<Format>,
-    /// Validate the file, and store it unchanged under this one key. --key KEY means the same,
-    /// unless --cert or ETCDCTL_CERT is set
+    /// Store the file unchanged under this one key, after validating it if its format is known.
+    /// --key KEY means the same, unless it is the private key of --cert or ETCDCTL_CERT
     #[arg(long, value_name = "KEY", conflicts_with_all = ["prefix", "prune"])]
     to_key: Option<OsString>,
     /// Put this before each key. It replaces the prefix in a file of `keystead export`
@@ -117,23 +117,29 @@ fn is_no_private_key(path: &Path) -> bool {
     }
 }
 
-/// Replaces `--key` by `--to-key` in a line of `import` that failed with `error`, and returns whether
-/// it did. The global `--key` is the private key of `--cert`, and is an error without that option,
-/// so no valid line changes its meaning.
-pub fn expand_key(program: Command, args: &mut Vec<OsString>, error: &clap::Error) -> bool {
-    let expand = |arg: &OsString| match arg.as_bytes().strip_prefix(b"--key") {
-        Some(rest @ ([] | [b'=', ..])) => OsString::from_vec([b"--to-key", rest].concat()),
-        _ => arg.clone(),
+/// Replaces the last `--key` by `--to-key` in a line of `import` that failed with `error`, and
+/// returns whether it did. The global `--key` is the private key of `--cert`, and is an error unless
+/// both stand on the same side of the command's name, so no valid line changes its meaning.
+pub fn expand_key(program: Command, args: &mut [OsString], error: &clap::Error) -> bool {
+    let keys = args.iter().enumerate().filter_map(|(index, arg)| {
+        let rest = arg.as_bytes().strip_prefix(b"--key")?;
+        let expanded = OsString::from_vec([b"--to-key", rest].concat());
+        matches!(rest, [] | [b'=', ..]).then_some((index, expanded))
+    });
+    let mut keys = Vec::from_iter(keys);
+    let Some((index, expanded)) = keys.pop() else {
+        return false;
     };
-    let expanded = Vec::from_iter(args.iter().map(expand));
-    if error.kind() != ErrorKind::MissingRequiredArgument || expanded == *args {
+    if error.kind() != ErrorKind::MissingRequiredArgument {
         return false;
     }
     let matches = program.ignore_errors(true).try_get_matches_from(&*args);
-    let is_import =
-        matches.is_ok_and(|it| it.subcommand_name() == Some("import") && !it.contains_id("cert"));
-    if is_import {
-        *args = expanded;
+    let is_target = matches.is_ok_and(|it| {
+        // A certificate needs one `--key` for itself.
+        it.subcommand_name() == Some("import") && !(it.contains_id("cert") && keys.is_empty())
+    });
+    if is_target {
+        args[index] = expanded;
     }
-    is_import
+    is_target
 }

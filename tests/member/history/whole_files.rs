@@ -6,10 +6,12 @@ use super::{command, connect, fails, ok, on_each, revision, save_as};
 
 #[tokio::test]
 async fn a_file_comes_back_with_the_same_bytes() {
-    let files: [(&str, &[u8]); 3] = [
+    let files: [(&str, &[u8]); 5] = [
         ("f.yml", b"# Note\r\nb: 1.10\r\n---\r\na: [x]\r\n\r\n"),
         ("f.properties", b"a=\xe9\x1b\n#---\na=2"),
         ("f.json", b"\xff\xfe{\0}\0"),
+        ("f.conf", b"server {\n    listen 8080;\n}\n"),
+        ("f.der", b"\x30\x82\xff\0"),
     ];
     on_each(&[], async |server| {
         for (name, bytes) in files {
@@ -73,6 +75,8 @@ async fn with_a_certificate_the_key_option_is_its_private_key() {
             "{report}"
         );
     }
+    let report = cluster.run(&format!("{identity} {import} --key app/both"));
+    assert!(report.starts_with("create  app/both\n"), "{report}");
     let refusal = cluster.try_run(&format!("{import} {cert} --key app/three"));
     assert!(refusal.expect_err("no such file").contains("--to-key"));
 }

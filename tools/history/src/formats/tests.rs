@@ -157,7 +157,10 @@ fn a_whole_file_is_validated_by_the_rules_of_its_format() {
         ("a.yml", "k", "\n", Err("empty")),
         ("a.yml", "k/", "a: 1", Err("a whole key")),
         ("a.yml", "k.properties", "a: 1", Err("different extensions")),
-        ("-", "k", "a: 1", Err("add --format")),
+        ("a.conf", "k.json", "a: 1", Err("line 1: ")),
+        ("-", "k", "a: b: c", Ok(0)),
+        ("a.xml", "k.xml", "\u{feff}<a>", Ok(0)),
+        ("a.ini", "k", "", Err("empty")),
     ];
     for (name, key, text, expected) in table {
         let read = whole::read_whole_file(name, text.into(), None, key.into());

@@ -11,7 +11,10 @@ use crate::error::Error;
 use crate::file::{File, Origin};
 use crate::lists::Lists;
 
+const EMPTY: &str = "the file is empty";
+
 /// Like [`read_file`](super::read_file), but the result has only `key`, with `bytes` as its value.
+/// A file of an unknown format may have any contents.
 ///
 /// # Errors
 /// [`Error::Syntax`], [`Error::Yaml`] and [`Error::Unusable`].
@@ -28,19 +31,12 @@ pub fn read_whole_file(
         return refuse("the file is too large for one key");
     }
     let key_name = String::from_utf8_lossy(&key).to_ascii_lowercase();
-    let format = format.map_or_else(|| format_of(name, &key_name), Ok)?;
-
-    let mut keys = Keys::default();
-    let text = decode(&bytes, Some(format), &mut keys)?;
-    if keys.warnings.is_empty() && text.as_bytes() != bytes {
-        let warning = "the file is stored with its byte order mark, which many parsers reject; save it as plain UTF-8";
-        keys.warnings.push(warning.to_owned());
-    }
-    if text.trim().is_empty() {
-        return refuse("the file is empty");
-    }
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    validate(&text, format, &key_name, &mut keys).map_err(|it| with_hint(it, &text))?;
+    let format = format.map_or_else(|| format_of(name, &key_name), |it| Ok(Some(it)))?;
+    let warnings = match format {
+        Some(format) => check_text(&bytes, format, &key_name)?,
+        None if bytes.is_empty() => return refuse(EMPTY),
+        None => Vec::new(),
+    };
 
     let file = File {
         prefix: None,
@@ -48,11 +44,11 @@ pub fn read_whole_file(
         lists: Lists::default(),
         origin: Origin::Configuration,
     };
-    Ok((file, keys.warnings))
+    Ok((file, warnings))
 }
 
 /// Applications choose their parser by the key's extension, so it must not contradict the file's.
-fn format_of(name: &str, key: &str) -> Result<Format, Error> {
+fn format_of(name: &str, key: &str) -> Result<Option<Format>, Error> {
     let of_key = key
         .rsplit_once('.')
         .and_then(|it| Format::of_extension(it.1));
@@ -60,9 +56,24 @@ fn format_of(name: &str, key: &str) -> Result<Format, Error> {
         (Some(file), Some(key)) if file != key => {
             refuse("the file and the key have different extensions; rename one, or add --format")
         }
-        (Some(format), _) | (_, Some(format)) => Ok(format),
-        (None, None) => refuse("neither the file nor the key has a known extension; add --format"),
+        (of_file, of_key) => Ok(of_file.or(of_key)),
     }
+}
+
+/// Decodes and validates the file, and returns the warnings.
+fn check_text(bytes: &[u8], format: Format, key: &str) -> Result<Vec<String>, Error> {
+    let mut keys = Keys::default();
+    let text = decode(bytes, Some(format), &mut keys)?;
+    if keys.warnings.is_empty() && text.as_bytes() != bytes {
+        let warning = "the file is stored with its byte order mark, which many parsers reject; save it as plain UTF-8";
+        keys.warnings.push(warning.to_owned());
+    }
+    if text.trim().is_empty() {
+        return refuse(EMPTY);
+    }
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    validate(&text, format, key, &mut keys).map_err(|it| with_hint(it, &text))?;
+    Ok(keys.warnings)
 }
 
 fn validate(text: &str, format: Format, key: &str, keys: &mut Keys) -> Result<(), Error> {
