@@ -6,6 +6,8 @@ use std::process::ExitCode;
 use anstyle::{AnsiColor, Style};
 use keystead_client::{Error, Kind, Outcome};
 use keystead_status::{PROFILE_ADVICE, tells_of_ended_certificate, tells_of_missing_profile};
+use keystead_supervisor::{die_of_sigint, is_ctrl_c};
+use rustix::process::Signal;
 
 use keystead_server::tls::redact;
 
@@ -50,6 +52,8 @@ pub enum Exit {
     BadArgs,
     /// The exit code of the program that the command ran.
     Program(u8),
+    /// The command dies of SIGINT, so that the script that runs it stops too.
+    Sigint,
 }
 
 impl Exit {
@@ -66,6 +70,15 @@ impl Exit {
             Exit::NotFree => 75,
             Exit::BadArgs => 128,
             Exit::Program(code) => code,
+            Exit::Sigint => 130,
+        }
+    }
+
+    /// For a command that got `signal` while it waited to run a program.
+    pub fn of_ended_wait(signal: Signal) -> Exit {
+        match is_ctrl_c(signal) {
+            true => Exit::Sigint,
+            false => Exit::Error,
         }
     }
 }
@@ -143,7 +156,8 @@ impl CommandError {
         &self.message
     }
 
-    /// Prints the message as etcdctl does, followed by advice.
+    /// Prints the message as etcdctl does, followed by advice. With [`Exit::Sigint`], it then
+    /// terminates the process.
     pub fn report(self, endpoints: &[String]) -> ExitCode {
         if !self.message.is_empty() {
             let message = escape(redact(&self.message).as_bytes());
@@ -152,6 +166,9 @@ impl CommandError {
         }
         for line in self.note.iter().chain(&self.advice(endpoints)) {
             anstream::eprintln!("  {BOLD}->{BOLD:#} {}", escape(redact(line).as_bytes()));
+        }
+        if self.exit == Exit::Sigint {
+            die_of_sigint();
         }
         ExitCode::from(self.exit.code())
     }

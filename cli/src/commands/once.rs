@@ -122,12 +122,12 @@ impl Once {
         let run = tokio::select! {
             started = &mut start => started?,
             never = explain_outage(&client, name) => match never {},
-            () = signals.next() => {
+            signal = signals.next_signal() => {
                 // Later ticks would wait behind this one's place in the queue until its lease
                 // expires.
                 client.end_sessions().await.ok();
                 let message = "interrupted while waiting for the cluster, another run or the end of the period";
-                return Err(CommandError::new(Exit::Error, message));
+                return Err(CommandError::new(Exit::of_ended_wait(signal), message));
             }
         };
         let Some(run) = run else {
@@ -150,6 +150,7 @@ impl Once {
         }
         match outcome.code {
             0 => Ok(()),
+            _ if outcome.was_interrupted => Err(CommandError::new(Exit::Sigint, outcome.message)),
             code => Err(CommandError::new(Exit::Program(code), outcome.message)),
         }
     }
@@ -224,6 +225,8 @@ async fn explain_skipped_run(client: &Client, name: &OsStr) {
 /// How a program ended.
 struct RunOutcome {
     code: u8,
+    /// It died of a SIGINT that was also meant for this process.
+    was_interrupted: bool,
     /// The end of its output.
     output: Vec<u8>,
     /// What to tell the user. Empty unless `once` itself failed, because a program reports its own
@@ -235,6 +238,7 @@ impl RunOutcome {
     fn not_started(error: CommandError) -> RunOutcome {
         RunOutcome {
             code: CANNOT_START,
+            was_interrupted: false,
             output: error.message().as_bytes().to_vec(),
             message: error.message().to_owned(),
         }
@@ -255,6 +259,7 @@ async fn execute(
     let (output, failure) = output.finish(signals, result.was_asked_to_stop).await;
     let mut outcome = RunOutcome {
         code: result.status.map_or(Exit::Error.code(), shell_code),
+        was_interrupted: result.was_interrupted,
         output,
         message: String::new(),
     };

@@ -2,6 +2,7 @@
 //! starts, whatever ends the command.
 
 use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -91,6 +92,72 @@ async fn signals_reach_the_program_and_do_not_end_the_command() {
         }
         running.send(Signal::TERM);
         assert_eq!(running.code().await, Some(7), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_command_dies_of_sigint_only_together_with_its_program() {
+    let server = server().await;
+    let handles = "trap 'exit 3' INT; echo $$; for _ in $(seq 3000); do sleep 0.1; done";
+    for (line, code_after_a_signal) in [(LOCK, 255), (ONCE, 130)] {
+        let (mut running, _) = start(&server, line, "echo $$; exec sleep 600").await;
+        running.press_ctrl_c();
+        assert_eq!(running.code().await, None, "{line}");
+        let status = running.child.wait().await.expect("it has ended");
+        assert_eq!(status.signal(), Some(Signal::INT.as_raw()), "{line}");
+        let locks = connect(&server).locks("x").await.expect("a list");
+        assert!(locks.is_empty(), "{line}");
+
+        let (mut running, _) = start(&server, line, handles).await;
+        running.press_ctrl_c();
+        assert_eq!(running.code().await, Some(3), "{line}");
+        let (mut running, _) = start(&server, line, "echo $$; kill -INT $$").await;
+        assert_eq!(running.code().await, Some(code_after_a_signal), "{line}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs script"]
+async fn ctrl_c_stops_the_script_that_runs_a_command() {
+    if Command::new("script").arg("-V").output().await.is_err() {
+        return skip("util-linux's `script` is missing, so there is no terminal");
+    }
+    let server = server().await;
+    let client = connect(&server);
+    let busy = client.lock("busy").with_ttl(Duration::from_secs(600));
+    let _guard = busy.lock().await.expect("free");
+    let sleeps = "sh -c 'echo started; exec sleep 600'";
+    // In a pipeline, the program gets the terminal only when it reads it.
+    let reads = "sh -c 'read a </dev/tty; echo started; exec sleep 600' | cat";
+    for (line, program) in [
+        (LOCK, sleeps),
+        (ONCE, sleeps),
+        (LOCK, reads),
+        ("lock --ttl 600 busy", "true"),
+    ] {
+        let shell = format!("\"$KEYSTEAD\" {line} -- {program}; echo continued");
+        let mut script = Command::new("env");
+        script.args(["--default-signal", "script", "-qec", &shell, "/dev/null"]);
+        script.env("KEYSTEAD", keystead()).env("SHELL", "/bin/bash");
+        script.env("ETCDCTL_ENDPOINTS", server.address().to_string());
+        script.env("ETCDCTL_COMMAND_TIMEOUT", "60s");
+        let mut running = Running::start(script.stdin(Stdio::piped()).kill_on_drop(true));
+        let mut keyboard = running.child.stdin.take().expect("it is piped");
+        keyboard.write_all(b"\n").await.expect("typed");
+        if program == "true" {
+            eventually("the second in the queue", async || {
+                let locks = client.locks("busy").await.expect("a list");
+                (locks[0].waiters.len() == 1).then_some(())
+            })
+            .await;
+        } else {
+            let has_started = |shown: Option<String>| shown.expect("a line").contains("started");
+            while !has_started(next_line(&mut running.output).await) {}
+        }
+        keyboard.write_all(b"\x03").await.expect("typed");
+        while let Some(shown) = next_line(&mut running.output).await {
+            assert!(!shown.contains("continued"), "{shell}");
+        }
     }
 }
 

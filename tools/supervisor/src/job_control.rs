@@ -107,6 +107,11 @@ impl Terminal {
     }
 }
 
+/// Whether a signal that this process has received can be a Ctrl-C of its terminal.
+pub fn is_ctrl_c(signal: Signal) -> bool {
+    signal == Signal::INT && Terminal::open().is_some_and(|it| it.is_foreground(getpgrp()))
+}
+
 /// Lets this process write to the terminal and take it back from the background. Call it after the
 /// program has started, which must not inherit this.
 pub(super) fn allow_background_output() {
@@ -148,14 +153,15 @@ pub(super) fn mask_terminal_signals(how: libc::c_int) {
     }
 }
 
-/// Lets the [`TERMINAL_SIGNALS`] kill this process only if the kernel sent them, and unblocks them.
+/// Lets the [`TERMINAL_SIGNALS`] kill this process only if the terminal sent them, and unblocks
+/// them.
 pub(super) fn ignore_signals_from_processes() {
     for signal in TERMINAL_SIGNALS.into_iter().filter(|&it| !is_ignored(it)) {
         // SAFETY: zeros are a valid action, and the handler has the signature that `SA_SIGINFO`
         // requires.
         unsafe {
             let mut action = MaybeUninit::<libc::sigaction>::zeroed().assume_init();
-            action.sa_sigaction = die_if_from_kernel as *const () as libc::sighandler_t;
+            action.sa_sigaction = die_if_from_terminal as *const () as libc::sighandler_t;
             action.sa_flags = libc::SA_SIGINFO;
             libc::sigaction(signal.as_raw(), &action, std::ptr::null_mut());
         }
@@ -163,18 +169,27 @@ pub(super) fn ignore_signals_from_processes() {
     mask_terminal_signals(libc::SIG_UNBLOCK);
 }
 
-extern "C" fn die_if_from_kernel(
+extern "C" fn die_if_from_terminal(
     signal: libc::c_int,
     info: *mut libc::siginfo_t,
     _context: *mut libc::c_void,
 ) {
     // SAFETY: the kernel passes a valid `info`, and both calls are async-signal-safe.
     unsafe {
-        if (*info).si_pid() == 0 {
+        if is_terminal((*info).si_pid()) {
             libc::signal(signal, libc::SIG_DFL);
             libc::raise(signal);
         }
     }
+}
+
+/// Whether a signal's sender stands for the terminal. Linux reports 0. macOS reports the process
+/// that wrote the keystroke, such as the terminal emulator or sshd, which is outside the session.
+fn is_terminal(sender: libc::pid_t) -> bool {
+    // SAFETY: it is a plain system call without a pointer. It returns -1 for a process that has
+    // exited.
+    let session = |pid| unsafe { libc::getsid(pid) };
+    sender == 0 || (cfg!(target_os = "macos") && ![-1, session(0)].contains(&session(sender)))
 }
 
 /// Sets `SIG_DFL` or `SIG_IGN`, and returns the previous action.

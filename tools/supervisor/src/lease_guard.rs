@@ -82,6 +82,8 @@ pub struct RunResult {
     pub status: Result<ExitStatus, Loss>,
     /// A signal or a loss has asked it to stop.
     pub was_asked_to_stop: bool,
+    /// It has died of a SIGINT that was also meant for this process, such as a Ctrl-C.
+    pub was_interrupted: bool,
 }
 
 /// Runs a program until its whole process group has ended. `notify` is as in [`Supervisor::start`].
@@ -114,6 +116,7 @@ pub async fn run_while_held(
     Ok(RunResult {
         status,
         was_asked_to_stop: program.was_asked_to_stop(),
+        was_interrupted: program.was_interrupted(),
     })
 }
 

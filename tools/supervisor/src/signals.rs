@@ -44,6 +44,16 @@ pub fn exit_on_signal_as_pid_1() -> io::Result<()> {
     Ok(())
 }
 
+/// Terminates this process with SIGINT. After Ctrl-C, bash stops a script only if its command has
+/// died that way. Returns if this process is PID 1, which the signal cannot terminate.
+pub fn die_of_sigint() {
+    // SAFETY: the calls take no pointer, and the new action names no function.
+    unsafe {
+        libc::signal(libc::SIGINT, libc::SIG_DFL);
+        libc::raise(libc::SIGINT);
+    }
+}
+
 /// The signals that ask this program to stop: SIGINT, SIGTERM, and on request SIGHUP.
 pub struct StopSignals {
     interrupt: Signals,

@@ -82,6 +82,8 @@ pub struct Supervisor {
     /// Set while the program has the terminal from its start.
     sentinel: Option<Sentinel>,
     was_asked_to_stop: bool,
+    /// The program got a SIGINT from the terminal or through this process.
+    got_sigint: bool,
     group_has_sigterm: bool,
     /// SIGTSTP was passed on, and this process follows when the program is suspended.
     is_suspending: bool,
@@ -147,6 +149,7 @@ impl Supervisor {
             terminal,
             watchdog,
             was_asked_to_stop: false,
+            got_sigint: false,
             group_has_sigterm: false,
             is_suspending: false,
             waits_for_terminal: false,
@@ -163,6 +166,7 @@ impl Supervisor {
             let reaped = self.reap();
             if let Some(status) = self.status {
                 self.dismiss_sentinel();
+                self.follow_ctrl_c_without_sentinel(status);
                 return Ok(status);
             }
             reaped?;
@@ -195,6 +199,7 @@ impl Supervisor {
     /// Sends a signal that asks the program to stop.
     pub fn ask_to_stop(&mut self, signal: Signal) {
         self.was_asked_to_stop = true;
+        self.got_sigint |= signal == Signal::INT;
         self.dismiss_sentinel();
         self.send(signal);
         // A suspended program would not react.
@@ -204,6 +209,11 @@ impl Supervisor {
     /// Whether the program got such a signal.
     pub fn was_asked_to_stop(&self) -> bool {
         self.was_asked_to_stop
+    }
+
+    /// Whether the program has died of a SIGINT that was also meant for this process.
+    pub(super) fn was_interrupted(&self) -> bool {
+        self.got_sigint && self.status.and_then(|it| it.signal()) == Some(libc::SIGINT)
     }
 
     /// Asks the program to stop within a time that does not begin again if this process is killed.
@@ -314,10 +324,29 @@ impl Supervisor {
             .into_iter()
             .find(|it| Some(it.as_raw()) == signal)
         {
-            self.was_asked_to_stop = true;
-            self.groups.signal_further(signal);
-            job_control::signal_callers(signal);
+            self.spread_terminal_signal(signal);
         }
+    }
+
+    /// A job that took the terminal only to read it has no sentinel, so its death is the only sign
+    /// of a Ctrl-C.
+    fn follow_ctrl_c_without_sentinel(&mut self, status: ExitStatus) {
+        let terminal = self.terminal.as_ref();
+        if matches!(self.role, Role::Job { .. })
+            && !self.got_sigint
+            && status.signal() == Some(libc::SIGINT)
+            && terminal.is_some_and(|it| it.is_foreground(self.pid))
+        {
+            self.spread_terminal_signal(Signal::INT);
+        }
+    }
+
+    /// The terminal has sent `signal` only to the program's own group.
+    fn spread_terminal_signal(&mut self, signal: Signal) {
+        self.was_asked_to_stop = true;
+        self.got_sigint |= signal == Signal::INT;
+        self.groups.signal_further(signal);
+        job_control::signal_callers(signal);
     }
 
     fn pass_on(&mut self, signal: Signal) {

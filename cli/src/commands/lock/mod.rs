@@ -96,7 +96,10 @@ impl Lock {
         let acquired = tokio::select! {
             acquired = self.acquire(&lock) => acquired,
             never = foreign_keys::warn_while_waiting(&client, name.as_bytes()) => match never {},
-            () = signals.next() => Err(CommandError::new(Exit::Error, "interrupted while waiting for the lock")),
+            signal = signals.next_signal() => {
+                let exit = if program.is_empty() { Exit::Error } else { Exit::of_ended_wait(signal) };
+                Err(CommandError::new(exit, "interrupted while waiting for the lock"))
+            }
         };
         let guard = match acquired {
             Ok(Some(guard)) => guard,
@@ -254,6 +257,7 @@ async fn run(
     })?;
     match status.code() {
         Some(0) => Ok(()),
+        None if result.was_interrupted => Err(CommandError::new(Exit::Sigint, status.to_string())),
         // Go reports -1 for a program that was ended by a signal.
         code => Err(CommandError::new(
             Exit::Program(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(255)),
