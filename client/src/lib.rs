@@ -437,6 +437,8 @@ pub use registry::raw_endpoint::RawEndpoint;
 pub use registry::registration::{Register, Registration};
 pub use registry::resolver::{Resolve, Resolver};
 pub use registry::services::Service;
+#[doc(hidden)]
+pub use registry::skipped::SkippedKeys;
 pub use registry::state::RegistrationState;
 pub use serde_json;
 pub use session_state::{Loss, SessionState};

@@ -335,3 +335,21 @@ def test_a_name_that_ends_with_a_slash_is_registered_with_one_warning(keystead_m
                 assert client.get(registration.key)
     """
     assert run(program, keystead_member.endpoint, prefix) == ["warned"]
+
+
+def test_a_resolver_reports_each_key_that_is_no_endpoint_once(
+    other: keystead.Client, caplog: pytest.LogCaptureFixture
+) -> None:
+    def reported() -> list[str]:
+        return [message.split('"')[1] for message in caplog.messages if message.startswith("skipped the key")]
+
+    other.put("api/a:1", "a:1")
+    with other.resolve("api") as api:
+        assert api.endpoints() == []
+        with other.register("api", "withdrawn:1"):
+            other.put("api/a:1", "again")
+        other.put("api/b:1", "{}")
+        api.sync()
+        assert api.endpoints() == []
+        until(lambda: "api/b:1" in reported(), "warning")
+    assert reported() == ["api/a:1", "api/b:1"]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use keystead_client::{Kind, RegistryEntry, Resolve, Resolver, Service};
+use keystead_client::{Kind, RegistryEntry, Resolve, Resolver, Service, SkippedKeys};
 use keystead_supervisor::StopSignals;
 use tokio::time::timeout;
 
@@ -54,6 +54,8 @@ impl ResolveCommand {
                 () = signals.next() => Ok(()),
             };
         }
+        let resolver = self.resolver(&context).await?;
+        report_skipped_keys(&resolver, &mut SkippedKeys::default())?;
         if self.all {
             let service = self.read(&context).await?;
             context.print(&Response::Service(&service))?;
@@ -62,7 +64,7 @@ impl ResolveCommand {
                 false => Ok(()),
             };
         }
-        let endpoints = self.resolver(&context).await?.endpoints()?;
+        let endpoints = resolver.endpoints()?;
         context.print(&Response::Endpoints(&endpoints))?;
         if !endpoints.is_empty() {
             return Ok(());
@@ -129,7 +131,12 @@ impl ResolveCommand {
         let resolver = self.resolver(context).await?;
         let (mut printed_endpoints, mut printed_service) = (None, None);
         let mut reported = None;
+        let (mut skipped, mut checked_revision) = (SkippedKeys::default(), 0);
         loop {
+            let revision = resolver.cache().lag().revision;
+            if replace(&mut checked_revision, revision) != revision {
+                report_skipped_keys(&resolver, &mut skipped)?;
+            }
             let endpoints = resolver.endpoints()?;
             if self.all {
                 if let Some(service) = self.read_if_reachable(context, &resolver).await?
@@ -177,6 +184,15 @@ impl ResolveCommand {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+fn report_skipped_keys(resolver: &Resolver, skipped: &mut SkippedKeys) -> Result<()> {
+    let cache = resolver.cache();
+    let keys = cache.range(cache.keys().clone())?;
+    for warning in keys.kvs.iter().filter_map(|kv| skipped.warning(kv)) {
+        notice(&format!("warning: {warning}"));
+    }
+    Ok(())
 }
 
 /// Prints one list of a watch. Lines need a mark at their end, or a list that has become empty

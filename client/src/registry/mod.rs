@@ -29,6 +29,7 @@ mod reason;
 pub(crate) mod registration;
 pub(crate) mod resolver;
 pub(crate) mod services;
+pub(crate) mod skipped;
 mod slot;
 pub(crate) mod state;
 mod subject;

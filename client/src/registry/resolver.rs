@@ -14,6 +14,7 @@ use super::endpoint::Endpoint;
 use super::entry::{self, RegistryEntry};
 use super::picker::{Pick, Picker};
 use super::raw_endpoint::RawEndpoint;
+use super::skipped::SkippedKeys;
 use crate::cache::subscription::{CacheNotice, Subscription};
 use crate::cache::{Cache, CacheView};
 use crate::client::Client;
@@ -21,6 +22,7 @@ use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
 use crate::lease::session_source::DEFAULT_TTL;
 use crate::mutex::Mutex;
+use crate::watch::notice::EventKind;
 
 /// Which service to follow, and how to choose among its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +88,8 @@ struct Shared {
     is_inherited: bool,
     decoded: Mutex<Decoded>,
     departures: Arc<Departures>,
+    /// Shared by the resolvers of one cache, so that each key is reported once.
+    skipped: Arc<Mutex<SkippedKeys>>,
     /// The keys that were last taken from `departures`, and their endpoints.
     fallback: Mutex<(Arc<CacheView>, Decoded)>,
 }
@@ -134,8 +138,7 @@ impl Client {
     pub async fn resolve_with(&self, resolve: Resolve) -> Result<Resolver> {
         let keys = KeyRange::prefix(entry::prefix(&resolve.service));
         let cache = self.cache(keys).await?;
-        let departures = Departures::of(&cache);
-        Ok(Resolver::new(cache, departures, resolve, Vec::new(), None))
+        Ok(Resolver::new(cache, None, resolve, Vec::new(), None))
     }
 
     /// Opens a resolver of the parent process again. While the cluster is unavailable, it has the
@@ -144,15 +147,15 @@ impl Client {
     pub async fn resolve_after_fork(&self, parent: &Resolver) -> Result<Resolver> {
         let (resolve, tags) = (parent.shared.resolve.clone(), parent.shared.tags.clone());
         let (cache, inherited) = self.cache_after_fork(&parent.cache).await?;
-        let departures = Departures::of(&cache);
-        Ok(Resolver::new(cache, departures, resolve, tags, inherited))
+        Ok(Resolver::new(cache, None, resolve, tags, inherited))
     }
 }
 
 impl Resolver {
+    /// `sibling` is another resolver of the same cache, if there is one.
     fn new(
         cache: Cache,
-        departures: Arc<Departures>,
+        sibling: Option<&Shared>,
         resolve: Resolve,
         tags: Vec<String>,
         inherited: Option<CacheView>,
@@ -161,7 +164,8 @@ impl Resolver {
             changes: cache.subscribe(),
             is_inherited: inherited.is_some(),
             decoded: Mutex::new(Decoded::new(&resolve)),
-            departures,
+            departures: sibling.map_or_else(|| Departures::of(&cache), |it| it.departures.clone()),
+            skipped: sibling.map_or_else(Arc::default, |it| it.skipped.clone()),
             fallback: Mutex::new((Arc::default(), Decoded::new(&resolve))),
             resolve,
             tags,
@@ -186,10 +190,9 @@ impl Resolver {
     pub fn with_tags(&self, tags: impl IntoIterator<Item = impl Into<String>>) -> Resolver {
         let mut all = self.shared.tags.clone();
         all.extend(tags.into_iter().map(Into::into));
-        let departures = self.shared.departures.clone();
         Resolver::new(
             self.cache.clone(),
-            departures,
+            Some(&self.shared),
             self.shared.resolve.clone(),
             all,
             None,
@@ -198,7 +201,7 @@ impl Resolver {
 
     /// Returns the healthy endpoints in key order, including those that [`Resolver::pick`] avoids.
     /// An address with several registrations appears once, with the metadata that was written last.
-    /// Values that are not valid endpoints are skipped.
+    /// Values that are not valid endpoints are skipped, with one warning for each key.
     ///
     /// # Errors
     /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size
@@ -337,10 +340,13 @@ impl Resolver {
         let mut decoded = shared.decoded.lock();
         while let Some(notice) = shared.changes.take()? {
             match notice {
-                // A deletion has no value, and therefore no registration.
                 CacheNotice::Changes { events, .. } => {
                     for event in events {
-                        decoded.set(&event.kv.key, shared.decode(&event.kv), &shared.tags);
+                        let entry = match event.kind {
+                            EventKind::Put => shared.decode(&event.kv),
+                            EventKind::Delete => None,
+                        };
+                        decoded.set(&event.kv.key, entry, &shared.tags);
                     }
                 }
                 CacheNotice::State(state) => shared.replace(&mut decoded, &state),
@@ -364,7 +370,11 @@ impl Shared {
 
     /// The registration in `kv` with its revision, if it is healthy and belongs to the service.
     fn decode(&self, kv: &KeyValue) -> Option<(RegistryEntry, i64)> {
-        let entry = RegistryEntry::decode(&kv.key, &kv.value)?;
+        let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value) else {
+            let warning = self.skipped.lock().warning(kv)?;
+            mistake!("{warning}");
+            return None;
+        };
         let is_own = !self.resolve.exact || self.resolve.service == entry.service;
         (is_own && entry.failure.is_none()).then_some((entry, kv.mod_revision))
     }

@@ -193,16 +193,19 @@ async fn a_service_is_resolved_without_those_below_it() {
             client.put(key, value).await.expect("a write");
         }
         client.put("svc/api/setting", "1").await.expect("a write");
-        for (arguments, expected) in [
-            ("resolve svc/api", "a:1\ntwo\\nlines\n"),
-            ("resolve svc --nested", "a:1\nb:1\ntwo\\nlines\n"),
-            ("resolve other --all", "c:1, healthy\n"),
+        let skipped = "keystead: warning: skipped the key \"svc/api/setting\", whose value is not a JSON object; \
+                       an endpoint is stored as {\"Addr\":\"HOST:PORT\"}\n";
+        for (arguments, expected, warning) in [
+            ("resolve svc/api", "a:1\ntwo\\nlines\n", skipped),
+            ("resolve svc --nested", "a:1\nb:1\ntwo\\nlines\n", skipped),
+            ("resolve other --all", "c:1, healthy\n", ""),
             (
                 "services svc/",
                 "svc/api, 2 healthy, 0 failing\nsvc/api/admin, 1 healthy, 0 failing\n",
+                "",
             ),
         ] {
-            assert_eq!(run(server, arguments).await, line(0, expected, ""));
+            assert_eq!(run(server, arguments).await, line(0, expected, warning));
         }
         let counted = json!([{"name": "other", "healthy": 1, "failing": 0, "maintenance": 0}]);
         assert_eq!(json_of(server, "services o").await, counted);
@@ -497,4 +500,41 @@ async fn a_mistaken_registration_is_explained_and_starts_nothing() {
             "{arguments}: {code}, {errors}"
         );
     }
+}
+
+#[tokio::test]
+async fn resolve_reports_each_key_that_is_no_endpoint_once() {
+    on_each(async |server| {
+        let client = connect(server);
+        for (key, value) in [
+            ("svc/api/a:1", r#"{"Addr":"a:1"}"#),
+            ("svc/api/b:1", "secret:1"),
+            ("svc/api/c:1", r#"{"host":"secret"}"#),
+        ] {
+            client.put(key, value).await.expect("written");
+        }
+        let mark = r#"{"Op":"maintenance","Host":"d","Reason":"","Since":1}"#;
+        let marked = client.put("svc/#maintenance/d", mark).await;
+        marked.expect("written");
+        let bare = r#""svc/api/b:1", whose value is not a JSON object"#;
+        let other = r#""svc/api/c:1", whose value has no address"#;
+        for line in [
+            "resolve svc/api",
+            "resolve svc/api --all",
+            "resolve svc --nested",
+        ] {
+            let (code, output, errors) = run(server, line).await;
+            assert!(code == 0 && output.contains("a:1"), "{line}: {errors}");
+            let is_explained = errors.contains(bare) && errors.contains(other);
+            assert!(is_explained && !errors.contains("secret"), "{errors}");
+            assert_eq!(errors.lines().count(), 2, "{errors}");
+        }
+
+        let mut watch = Running::start(&mut command(server, ["resolve", "svc/api", "--watch"]));
+        watch.reports(other).await;
+        client.put("svc/api/e:1", "e:1").await.expect("written");
+        let next = next_line(&mut watch.errors).await.expect("a warning");
+        assert!(next.contains("svc/api/e:1"), "{next}");
+    })
+    .await;
 }

@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 pub struct Running {
     pub child: Child,
     pub output: Lines<BufReader<ChildStdout>>,
-    errors: Lines<BufReader<ChildStderr>>,
+    pub errors: Lines<BufReader<ChildStderr>>,
 }
 
 impl Running {

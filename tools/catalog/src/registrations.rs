@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
 use std::sync::Arc;
 
-use keystead_client::{Fallback, KeyValue, RegistryEntry};
+use keystead_client::{Fallback, KeyValue, RegistryEntry, SkippedKeys};
 use tokio::time::Instant;
 
 use crate::instance::Instance;
@@ -21,6 +21,7 @@ pub(crate) struct Registrations {
     /// address begins.
     owners: HashMap<Key, Arc<str>>,
     changed: BTreeSet<Arc<str>>,
+    skipped: SkippedKeys,
     pub(crate) fallback: Fallback<Arc<str>, Arc<Instance>>,
 }
 
@@ -31,6 +32,7 @@ impl Registrations {
             services: HashMap::new(),
             owners: HashMap::new(),
             changed: BTreeSet::new(),
+            skipped: SkippedKeys::default(),
             fallback: Fallback::new(Instant::now()),
         }
     }
@@ -39,6 +41,9 @@ impl Registrations {
     pub(crate) fn put(&mut self, kv: &KeyValue) {
         self.delete(&kv.key);
         let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value) else {
+            if let Some(warning) = self.skipped.warning(kv) {
+                tracing::warn!("{warning}");
+            }
             return;
         };
         let name = entry.service.strip_prefix(self.prefix.as_slice());
