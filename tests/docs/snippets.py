@@ -36,7 +36,7 @@ PRELUDES = {
         #include <stdio.h>
         #include <unistd.h>
         ks_client *client; ks_error *error; ks_queue *queue; ks_callback callback;
-        void *user; uint64_t token; bool running; const char *address;
+        void *user; uint64_t token; volatile sig_atomic_t running; const char *address;
         void plan_one_step(ks_guard *);
         bool try_send(ks_bytes);
     """,

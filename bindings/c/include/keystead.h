@@ -24,7 +24,8 @@
  * parent. The child may close every inherited descriptor before it connects. No process may close descriptors that the library opened in it.
  *
  * Signals: the library installs no handler, raises no SIGPIPE, and its threads block all signals. A signal does not end ks_wait, and a signal
- * handler must not call any function here. To react to signals, poll a signalfd alongside a ks_queue, or call ks_cancel from a thread in sigwait.
+ * handler must not call any function here. It may clear the flag of ks_wait_while, which ends that wait. You can also poll a signalfd
+ * alongside a ks_queue, or call ks_cancel from a thread in sigwait.
  *
  * pthread_cancel: no function is a cancellation point. The request stays pending until the function has returned; ks_cancel ends a wait.
  * Asynchronous cancellation and longjmp out of a function or a callback are not allowed.
@@ -47,6 +48,7 @@
 #ifndef KEYSTEAD_H
 #define KEYSTEAD_H
 
+#include <signal.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -335,7 +337,7 @@ typedef enum ks_error_kind {
    */
   KS_ERROR_KIND_FORKED = 24,
   /**
-   * `ks_cancel` ended the wait.
+   * `ks_cancel`, or the flag of `ks_wait_while`, ended the wait.
    */
   KS_ERROR_KIND_INTERRUPTED = 25,
 } ks_error_kind;
@@ -2610,6 +2612,17 @@ ks_call *ks_subscription_next(ks_subscription *subscription,
 void *ks_wait(ks_call *call,
               int64_t timeout_ms,
               ks_error **error);
+
+/**
+ * Like `ks_wait`, but only while `*running` is not 0. A signal handler that clears this flag ends the wait within about 20 ms. The call is
+ * then cancelled, and fails with `KS_ERROR_KIND_INTERRUPTED`; a write may have been applied. If the flag is 0 already, nothing is sent.
+ *
+ * With NULL for `running`, this is `ks_wait`.
+ */
+void *ks_wait_while(ks_call *call,
+                    const volatile sig_atomic_t *running,
+                    int64_t timeout_ms,
+                    ks_error **error);
 
 /**
  * Starts a call and returns at once. `callback` gets the result exactly once, unless `ks_cancel` returned true before or the process exits.

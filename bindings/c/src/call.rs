@@ -1,9 +1,9 @@
 //! Calls: prepared by a function, then waited for, started with a callback, or submitted to a
 //! queue.
 
-use std::ffi::c_void;
+use std::ffi::{c_int, c_void};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Duration;
 
 use keystead_facade as facade;
@@ -43,6 +43,31 @@ struct Shared {
     refused: AtomicBool,
 }
 
+/// A flag that a signal handler may write. The header has `volatile sig_atomic_t` in its place.
+pub(crate) type signal_flag = c_int;
+
+/// What ends a thread's wait, apart from the call itself and `ks_cancel`.
+#[derive(Clone, Copy)]
+struct Limit<'a> {
+    time: Option<Duration>,
+    /// The wait ends when this is 0.
+    running: Option<&'a AtomicI32>,
+}
+
+impl Limit<'_> {
+    fn is_interrupted(self) -> bool {
+        self.running
+            .is_some_and(|it| it.load(Ordering::Relaxed) == 0)
+    }
+
+    fn wait<T: Output>(self, call: facade::Call<T>, op: Op) -> Result<T> {
+        match self.running {
+            Some(_) => call.wait_unless_cancelled_or(self.time, op, || self.is_interrupted()),
+            None => call.wait_unless_cancelled(self.time, op),
+        }
+    }
+}
+
 /// What a call does to the store.
 enum Effect {
     Reads,
@@ -78,8 +103,13 @@ impl Demand {
 }
 
 impl Call {
-    /// Waits for a lock without a limit. On the callback thread, the wait fails if it stalls callbacks that may have to release that lock.
-    fn wait_for_lock(&self, prepared: Box<dyn Prepared>, name: &Bytes) -> Result<*mut c_void> {
+    /// Waits for a lock without a time limit. On the callback thread, the wait fails if it stalls callbacks that may have to release that lock.
+    fn wait_for_lock(
+        &self,
+        prepared: Box<dyn Prepared>,
+        limit: Limit,
+        name: &Bytes,
+    ) -> Result<*mut c_void> {
         let (this, wanted) = (self.clone(), name.clone());
         let give_up = move || {
             if is_taken_here(&wanted) {
@@ -87,7 +117,7 @@ impl Call {
                 this.0.delivery.cancel();
             }
         };
-        let done = backlog::waiting(|| prepared.wait(None, &self.0.delivery), give_up);
+        let done = backlog::waiting(|| prepared.wait(limit, &self.0.delivery), give_up);
         if done.is_ok() || !self.0.refused.load(Ordering::Relaxed) {
             return done;
         }
@@ -119,7 +149,7 @@ impl Drop for Shared {
 
 /// A call with any type of result.
 trait Prepared: Send {
-    fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void>;
+    fn wait(self: Box<Self>, limit: Limit, delivery: &Delivery) -> Result<*mut c_void>;
 
     fn start(self: Box<Self>, settled: Box<dyn FnOnce(Settle) + Send>) -> Result<Op>;
 
@@ -132,8 +162,8 @@ trait Prepared: Send {
 }
 
 impl<T: Output> Prepared for facade::Call<T> {
-    fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void> {
-        deliver(delivery, |op| (*self).wait_unless_cancelled(limit, op))
+    fn wait(self: Box<Self>, limit: Limit, delivery: &Delivery) -> Result<*mut c_void> {
+        deliver(delivery, |op| limit.wait(*self, op))
     }
 
     fn start(self: Box<Self>, settled: Box<dyn FnOnce(Settle) + Send>) -> Result<Op> {
@@ -160,14 +190,12 @@ struct LossWait<F> {
 }
 
 impl<F: Fn() -> SessionState + Send> Prepared for LossWait<F> {
-    fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void> {
-        deliver(delivery, |op| {
-            match self.call.wait_unless_cancelled(limit, op) {
-                Err(error) if error.kind == ErrorKind::DeadlineExceeded => {
-                    (self.state)().loss().ok_or(error)
-                }
-                done => done,
+    fn wait(self: Box<Self>, limit: Limit, delivery: &Delivery) -> Result<*mut c_void> {
+        deliver(delivery, |op| match limit.wait(*self.call, op) {
+            Err(error) if error.kind == ErrorKind::DeadlineExceeded => {
+                (self.state)().loss().ok_or(error)
             }
+            done => done,
         })
     }
 
@@ -279,10 +307,33 @@ pub unsafe extern "C" fn ks_wait(
     timeout_ms: i64,
     error: *mut *mut ks_error,
 ) -> *mut c_void {
-    let limit = u64::try_from(timeout_ms).ok().map(Duration::from_millis);
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe { ks_wait_while(call, std::ptr::null(), timeout_ms, error) }
+}
+
+/// Like `ks_wait`, but only while `*running` is not 0. A signal handler that clears this flag ends the wait within about 20 ms. The call is
+/// then cancelled, and fails with `KS_ERROR_KIND_INTERRUPTED`; a write may have been applied. If the flag is 0 already, nothing is sent.
+///
+/// With NULL for `running`, this is `ks_wait`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_wait_while(
+    call: *mut ks_call,
+    running: *const signal_flag,
+    timeout_ms: i64,
+    error: *mut *mut ks_error,
+) -> *mut c_void {
+    let limit = Limit {
+        time: u64::try_from(timeout_ms).ok().map(Duration::from_millis),
+        // SAFETY: it is NULL or valid, as the header says. An `AtomicI32` has the layout of an `int`, and is only read.
+        running: unsafe { running.cast::<AtomicI32>().as_ref() },
+    };
     let done = caught(|| {
         let (running, prepared) = take(call)?;
         let done = match &running.0.effect {
+            _ if limit.is_interrupted() => Err(Error {
+                outcome: Outcome::NotApplied,
+                ..Error::interrupted()
+            }),
             _ if callbacks::forbids_waiting() => Err(Error::deadlock(
                 "a callback of ks_start_nonblocking must not wait for a call",
             )),
@@ -292,12 +343,12 @@ pub unsafe extern "C" fn ks_wait(
                     outcome: Outcome::NotApplied,
                     ..error
                 }),
-            Effect::Takes(demand) if limit.is_none() && !demand.has_timeout => {
-                running.wait_for_lock(prepared, &demand.name)
+            Effect::Takes(demand) if limit.time.is_none() && !demand.has_timeout => {
+                running.wait_for_lock(prepared, limit, &demand.name)
             }
             Effect::Takes(demand) => prepared
                 .wait(limit, &running.0.delivery)
-                .map_err(|error| demand.explain(error, limit)),
+                .map_err(|error| demand.explain(error, limit.time)),
             _ => prepared.wait(limit, &running.0.delivery),
         };
         handles::remove(call.cast());

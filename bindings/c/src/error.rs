@@ -80,7 +80,7 @@ pub enum ks_error_kind {
     LockTimeout = 23,
     /// The handle belongs to the parent process.
     Forked = 24,
-    /// `ks_cancel` ended the wait.
+    /// `ks_cancel`, or the flag of `ks_wait_while`, ended the wait.
     Interrupted = 25,
 }
 

@@ -109,10 +109,8 @@ impl<T: Send + 'static> Call<T> {
     /// The call's own errors. `DeadlineExceeded`: `limit` passed. `Interrupted`: `interrupted`
     /// returned true. After both, a write may have been applied. `Forked`: `interrupted` forked,
     /// and this is the child process.
-    pub fn wait(self, limit: Option<Duration>, mut interrupted: impl FnMut() -> bool) -> Result<T> {
-        let call = self.0.take().ok_or_else(Error::forked)?;
-        call.wait(WaitLimit::new(limit, Op::default(), Some(&mut interrupted)))
-            .map(restore)
+    pub fn wait(self, limit: Option<Duration>, interrupted: impl FnMut() -> bool) -> Result<T> {
+        self.wait_unless_cancelled_or(limit, Op::default(), interrupted)
     }
 
     /// Like [`Call::wait`], but the thread sleeps until the call ends, `limit` passes or another
@@ -123,6 +121,21 @@ impl<T: Send + 'static> Call<T> {
     pub fn wait_unless_cancelled(self, limit: Option<Duration>, op: Op) -> Result<T> {
         let call = self.0.take().ok_or_else(Error::forked)?;
         call.wait(WaitLimit::new(limit, op, None)).map(restore)
+    }
+
+    /// Like [`Call::wait`], and another thread may also cancel `op`.
+    ///
+    /// # Errors
+    /// As for [`Call::wait`].
+    pub fn wait_unless_cancelled_or(
+        self,
+        limit: Option<Duration>,
+        op: Op,
+        mut interrupted: impl FnMut() -> bool,
+    ) -> Result<T> {
+        let call = self.0.take().ok_or_else(Error::forked)?;
+        call.wait(WaitLimit::new(limit, op, Some(&mut interrupted)))
+            .map(restore)
     }
 
     /// Starts the call. `completions` receives what `settled` makes of its result, unless the call

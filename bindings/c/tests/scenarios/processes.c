@@ -47,6 +47,36 @@ void a_profile_supplies_what_is_not_given(void) {
     check(unlink(file) == 0 && rmdir(folder) == 0);
 }
 
+static volatile sig_atomic_t running;
+
+static void stop(int number) {
+    (void)number;
+    running = 0;
+}
+
+static int64_t candidates(void) {
+    return ((ks_range_result *)ok(ks_range(other, ks_prefix(t("e/")), NULL)))->count;
+}
+
+void a_signal_handler_ends_a_wait(void) {
+    running = 1;
+    check(keep(ks_wait_while(ks_campaign(other, t("e"), t("first"), NULL), &running, LIMIT_MS, &error)) != NULL);
+    check(keep(ks_wait_while(ks_campaign(client, t("e"), t("late"), NULL), &running, 100, &error)) == NULL);
+    check(failed_with(KS_ERROR_KIND_DEADLINE_EXCEEDED));
+
+    check(signal(SIGALRM, stop) != SIG_ERR);
+    alarm(1);
+    check(keep(ks_wait_while(ks_campaign(client, t("e"), t("second"), NULL), &running, -1, &error)) == NULL);
+    check(failed_with(KS_ERROR_KIND_INTERRUPTED) && signal(SIGALRM, SIG_DFL) != SIG_ERR);
+    for (double end = seconds() + 60; candidates() > 1; poll(NULL, 0, 10)) {
+        check(seconds() < end);
+    }
+
+    check(keep(ks_wait_while(ks_put(client, t("k"), t("v"), NULL), &running, -1, &error)) == NULL);
+    check(failed_with(KS_ERROR_KIND_INTERRUPTED) && failure->outcome == KS_OUTCOME_NOT_APPLIED);
+    check(ok(ks_get(client, t("k"))) == NULL);
+}
+
 void a_deadline_ends_a_call_to_a_member_that_hangs(void) {
     ks_server *server = own_server();
     ks_client *here = connect_to(server);
