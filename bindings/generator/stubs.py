@@ -45,7 +45,8 @@ class Package:
 
     def ancestors(self, name: str) -> list[str]:
         """The base classes in this package, each before those that override it."""
-        bases = [base for base in map(ast.unparse, reversed(self.classes[name].bases)) if base in self.classes]
+        named = [_without_arguments(base) for base in reversed(self.classes[name].bases)]
+        bases = [base for base in named if base in self.classes]
         return [each for base in bases for each in [*self.ancestors(base), base]]
 
     def docstring(self, name: str) -> str | None:
@@ -57,6 +58,11 @@ class Package:
 
     def has_face(self, name: str) -> bool:
         return name in self.classes and not FACES.isdisjoint(self.ancestors(name))
+
+
+def _without_arguments(base: ast.expr) -> str:
+    """The name of a base class, which may be generic."""
+    return ast.unparse(base.value if isinstance(base, ast.Subscript) else base)
 
 
 def files() -> Files:
@@ -100,7 +106,8 @@ def _class(package: Package, name: str) -> str:
     members: dict[str, list[str]] = {}
     for owner in [each for each in ancestors if each not in in_bases] + [name]:
         definition = package.classes[owner]
-        bases += [ast.unparse(base) for base in definition.bases if isinstance(base, ast.Subscript)]
+        generic = [base for base in definition.bases if isinstance(base, ast.Subscript)]
+        bases += [ast.unparse(base) for base in generic if _without_arguments(base) not in package.classes]
         own: dict[str, list[str]] = {}
         # Overloads get the docstring of the function that follows them.
         docstrings = {node.name: ast.get_docstring(node) for node in definition.body if isinstance(node, Function)}

@@ -14,5 +14,7 @@ def test_everyday_lines_need_no_cast(keystead_server: Server) -> None:
             assert "a" in cache and "a" in snapshot and snapshot.get("a")
             assert assert_type(snapshot["a"], KeyValue).json() == int(visits)
             assert [key.decode() for key in cache] == [key.decode() for key, _ in snapshot.items()]
+        with client.config("a", int) as config:
+            assert assert_type(config.current, int) == 1
         with client.semaphore("s", 2) as guard:
             assert client.keep_alive(assert_type(guard, Guard)) > 0

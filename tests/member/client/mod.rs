@@ -20,6 +20,7 @@ mod kill;
 mod kv;
 mod leaks;
 mod lifecycle;
+mod live_config;
 mod lock;
 mod lock_oracle;
 mod maintenance;

@@ -6,6 +6,7 @@
 #include <keystead/cluster.hpp>
 #include <keystead/election.hpp>
 #include <keystead/job.hpp>
+#include <keystead/live_config.hpp>
 #include <keystead/maintenance.hpp>
 #include <keystead/recipes.hpp>
 #include <keystead/registry.hpp>
@@ -410,6 +411,17 @@ public:
     Client with_options(const CallOptions& options) const {
         const ks_call_options raw{sizeof raw, options.deadline.count(), options.requires_leader};
         return Client(detail::checked(ks_with_options, handle_, &raw));
+    }
+
+    /// Follows one key as a typed value. `parse` gets each new value once, as a `const std::string&`, and rejects it by
+    /// throwing an exception. After the first, it runs on a thread of the configuration.
+    ///
+    /// Without a default, it throws `ErrorKind::NotFound` if the key does not exist, `InvalidArgument` if `parse`
+    /// rejects its value, and `Unavailable` if the client starts offline.
+    template <class Parse, class T = detail::Parsed<Parse>>
+    LiveConfig<T> config(std::string_view key, Parse parse, ConfigOptions<detail::Parsed<Parse>> options = {}) const {
+        using Shared = detail::ConfigState<T>;
+        return LiveConfig<T>(std::make_shared<Shared>(cache(key), key, std::move(parse), std::move(options)));
     }
 
     /// Reads a key, computes its new value and writes it back.

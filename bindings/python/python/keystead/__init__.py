@@ -66,6 +66,7 @@ from ._errors import (
 )
 from ._guard import AsyncGuard, Guard
 from ._job import AsyncJob, Job, JobRun
+from ._live_config import AsyncLiveConfig, LiveConfig
 from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import (
@@ -168,6 +169,7 @@ __all__ = [
     "AsyncLeaderObserver",
     "AsyncLeadership",
     "AsyncLease",
+    "AsyncLiveConfig",
     "AsyncLock",
     "AsyncMaintenance",
     "AsyncQueue",
@@ -238,6 +240,7 @@ __all__ = [
     "Lease",
     "LeaseNotFound",
     "Length",
+    "LiveConfig",
     "Lock",
     "LockClient",
     "LockLost",

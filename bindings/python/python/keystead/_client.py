@@ -17,6 +17,7 @@ from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
 from ._foreign_names import CLIENT_KEYWORDS, suggests
 from ._job import AsyncJob, Job
+from ._live_config import AsyncLiveConfig, LiveConfig
 from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, awaited
 from ._native import Header, KeyValue
@@ -40,6 +41,7 @@ class Client(ClientMethods, Blocking):
     _Lock, _Election, _Job = Lock, Election, Job
     _RwLock, _Semaphore, _Barrier, _Queue = RwLock, Semaphore, Barrier, Queue
     _Registration, _Resolver, _Cache = Registration, Resolver, Cache
+    _LiveConfig = LiveConfig
     _Maintenance, _Cluster, _Auth = Maintenance, Cluster, Auth
 
     @suggests(CLIENT_KEYWORDS)
@@ -219,6 +221,7 @@ class AsyncClient(ClientMethods, OnLoop):
     _Lock, _Election, _Job = AsyncLock, AsyncElection, AsyncJob
     _RwLock, _Semaphore, _Barrier, _Queue = AsyncRwLock, AsyncSemaphore, AsyncBarrier, AsyncQueue
     _Registration, _Resolver, _Cache = AsyncRegistration, AsyncResolver, AsyncCache
+    _LiveConfig = AsyncLiveConfig
     _Maintenance, _Cluster, _Auth = AsyncMaintenance, AsyncCluster, AsyncAuth
 
     @suggests(CLIENT_KEYWORDS)

@@ -12,6 +12,7 @@ from ._check import Check
 from ._election import AsyncElection, Election
 from ._guard import AsyncGuard, Guard
 from ._job import AsyncJob, Job
+from ._live_config import AsyncLiveConfig, LiveConfig
 from ._lock import AsyncLock, Lock
 from ._modes import Opening
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
@@ -399,6 +400,29 @@ class Client:
         b'green'
 
         Raises `TooLarge`.
+        """
+    def config(
+        self,
+        key: Data,
+        parse: Callable[[bytes], _T],
+        *,
+        default: _T = ...,
+        on_change: Callable[[_T], object] | None = None,
+    ) -> LiveConfig[_T]:
+        """Follows one key as a typed value. Returns a live configuration, whose `current` is the last good value.
+
+        `parse` gets each new value once, and rejects it by raising an exception. After the first, it runs on a thread.
+        `default` is the value until the key has a valid one. `on_change` gets each value that replaces the first or a
+        later one. `Client` calls it on that thread. `AsyncClient` calls it on the event loop, where it may be async,
+        and skips to the latest value if it is slow.
+
+        >>> client.put("config/workers", "4")
+        >>> with client.config("config/workers", int) as workers:
+        ...     print(workers.current)
+        4
+
+        Without a default, raises `NotFound` if the key does not exist, `InvalidArgument` if `parse` rejects its value,
+        and `Unavailable` if the client starts offline.
         """
     @property
     def maintenance(self) -> Maintenance:
@@ -916,6 +940,29 @@ class AsyncClient:
         b'green'
 
         Raises `TooLarge`.
+        """
+    def config(
+        self,
+        key: Data,
+        parse: Callable[[bytes], _T],
+        *,
+        default: _T = ...,
+        on_change: Callable[[_T], object] | None = None,
+    ) -> Opening[AsyncLiveConfig[_T]]:
+        """Follows one key as a typed value. Returns a live configuration, whose `current` is the last good value.
+
+        `parse` gets each new value once, and rejects it by raising an exception. After the first, it runs on a thread.
+        `default` is the value until the key has a valid one. `on_change` gets each value that replaces the first or a
+        later one. `Client` calls it on that thread. `AsyncClient` calls it on the event loop, where it may be async,
+        and skips to the latest value if it is slow.
+
+        >>> await client.put("config/workers", "4")
+        >>> async with client.config("config/workers", int) as workers:
+        ...     print(workers.current)
+        4
+
+        Without a default, raises `NotFound` if the key does not exist, `InvalidArgument` if `parse` rejects its value,
+        and `Unavailable` if the client starts offline.
         """
     @property
     def maintenance(self) -> AsyncMaintenance:

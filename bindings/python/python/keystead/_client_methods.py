@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
-from typing import Any, Literal, Self
+from typing import Any, Literal, Self, TypeVar
 
 from . import _log, _native
 from ._admin import Auth, Cluster, Maintenance
@@ -17,6 +17,7 @@ from ._foreign_names import LOCK_KEYWORDS, SuggestsOwnNames, suggests
 from ._guard import Guard
 from ._job import ClientJobs
 from ._kv import KvMethods
+from ._live_config import LiveConfig
 from ._lock import Lock
 from ._modes import Opens, Returns
 from ._native import Header
@@ -27,6 +28,8 @@ from ._registry import Registration, Resolver, metadata_text, tag_list
 from ._session import Lease, Session, native_session
 from ._values import ConnectionStatus, Data, Duration, HasLease, LockQueue, Service, TimeToLive, locks, services
 from ._watch import Watch
+
+_T = TypeVar("_T")
 
 
 class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
@@ -396,6 +399,37 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
         max_bytes = max_bytes if most_bytes is None else most_bytes
         opening = functools.partial(self._native.cache, key, end, prefix, from_key, max_bytes)
         return self._open(opening(), functools.partial(self._Cache, opening=lambda _: opening()))
+
+    def config(
+        self,
+        key: Data,
+        parse: Callable[[bytes], _T],
+        *,
+        default: _T = ...,
+        on_change: Callable[[_T], object] | None = None,
+    ) -> Opens[LiveConfig[_T]]:
+        """Follows one key as a typed value. Returns a live configuration, whose `current` is the last good value.
+
+        `parse` gets each new value once, and rejects it by raising an exception. After the first, it runs on a thread.
+        `default` is the value until the key has a valid one. `on_change` gets each value that replaces the first or a
+        later one. `Client` calls it on that thread. `AsyncClient` calls it on the event loop, where it may be async,
+        and skips to the latest value if it is slow.
+
+        >>> client.put("config/workers", "4")
+        >>> with client.config("config/workers", int) as workers:
+        ...     print(workers.current)
+        4
+
+        >>> await client.put("config/workers", "4")
+        >>> async with client.config("config/workers", int) as workers:
+        ...     print(workers.current)
+        4
+
+        Without a default, raises `NotFound` if the key does not exist, `InvalidArgument` if `parse` rejects its value,
+        and `Unavailable` if the client starts offline.
+        """
+        opening = functools.partial(self._native.cache, key, None, None, None, 0)
+        return self._open(*self._LiveConfig._prepare(key, parse, default, on_change, opening))
 
     # The client itself.
 

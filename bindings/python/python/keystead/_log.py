@@ -68,6 +68,13 @@ def failure(message: str, error: BaseException, level: int = logging.ERROR) -> N
         print(f"keystead: {message}\n", *traceback.format_exception(error), sep="", end="", file=sys.stderr)
 
 
+def warning(message: str) -> None:
+    """Logs a problem that an operator must fix. In an application that has not set up logging, it goes to stderr once."""
+    logger.warning("%s", message)
+    if logger.isEnabledFor(logging.WARNING) and _has_no_handler() and _native.is_new_mistake(message):
+        print(f"keystead: {message}\n", end="", file=sys.stderr)
+
+
 def mistake(message: str, error: BaseException) -> None:
     """Like `failure`, but as a warning, and only once for each type of exception and place that raises it."""
     places = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]

@@ -85,6 +85,7 @@ pub(super) const METHODS: &[Method] = methods! { |c, k, it|
     "Client.resolve": Read => c.resolve(k);
     "Client.services": Read => c.services(k);
     "Client.cache": Read => c.cache(keys());
+    "Client.config": Read => c.config(k, |it| String::from_utf8(it.into())).with_default(String::new());
     "Client.leases": Read => c.leases();
     "Client.locks Lock.locked": Read => c.locks(k);
     "Client.jobs": Read => c.jobs(k);
@@ -174,7 +175,7 @@ pub(super) const WITHOUT_DEADLINE: [&str; 3] = [
      Resolver.endpoints Resolver.pick Resolver.report_failure Resolver.close Resolver.error
      Cache.get Cache.range Cache.lag Cache.subscribe Cache.close Cache.error Cache.snapshot
      Cache.keys Cache.values Cache.items CacheSubscription.cancel Candidate.error Candidate.leads
-     Candidate.stop",
+     Candidate.stop LiveConfig.current LiveConfig.error LiveConfig.close",
 ];
 
 fn keys() -> KeyRange {

@@ -28,6 +28,9 @@ public class Cache private constructor(
             else -> contents.ended ?: interruption() ?: if (contents.isLoaded) null else KeysteadException.notLoaded(null)
         }
 
+    /** False after an offline start, until the first keys have arrived. */
+    internal val isLoaded: Boolean get() = contents.isLoaded
+
     /** The number of keys. */
     public val size: Int get() = loaded().size
 

@@ -188,6 +188,16 @@ public class Client private constructor(
     /** Copies keys into this process and keeps the copy up to date. The keys may have [mostBytes], 256 MiB by default. */
     public suspend fun cache(keys: Keys, mostBytes: Long = 0): Cache = Cache.open(request("Cache.open").long(mostBytes).keys(keys), keys)
 
+    /**
+     * Follows one key as a typed value. [parse] runs once for each new value, and rejects it by throwing an exception.
+     *
+     * @param default the value to use until the key has a valid one
+     * @param onChange runs on a thread of the library whenever a new value has replaced the first or a later one
+     * @throws KeysteadException without a [default], if the key does not exist, its value is invalid, or the client starts offline
+     */
+    public suspend fun <T : Any> config(key: String, default: T? = null, onChange: (T) -> Unit = {}, parse: (Bytes) -> T?): LiveConfig<T> =
+        LiveConfig.open(ConfigSource(key, cache(Keys.one(key)), parse), default, onChange)
+
     /** Grants a lease and keeps it alive until the session is closed. */
     public suspend fun session(ttl: Duration = 10.seconds): Session = request("Client.session").duration(ttl).await { Session(this) }
 

@@ -73,7 +73,7 @@ class ApiTest {
     @Test
     fun every_method_has_its_scenario() {
         val classes = listOf(KvTest::class, ClientTest::class, WatchTest::class, LockTest::class) +
-            listOf(ServicesTest::class, RegistryTest::class, ProcessTest::class)
+            listOf(ServicesTest::class, RegistryTest::class, ProcessTest::class, LiveConfigTest::class)
         val tests = classes.flatMap { it.java.methods.asList() }.filter { it.isAnnotationPresent(Test::class.java) }.map { it.name }
         val others = Path.of("../api.toml").readLines().mapNotNull { Regex("""    "(\w+)",""").matchEntire(it)?.groupValues?.get(1) }
         assertEquals(emptySet<String>(), entries.map { it.scenario }.toSet() + others - tests.toSet() - FORKS)

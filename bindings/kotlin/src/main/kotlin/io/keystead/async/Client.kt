@@ -157,6 +157,22 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     public fun cache(keys: Keys, mostBytes: Long = 0): CompletableFuture<Cache> =
         acquiring("a cache") { Cache(client.cache(keys, mostBytes)) }
 
+    /**
+     * Follows one key as a typed value. [parser] runs once for each new value.
+     *
+     * @param fallback the value to use until the key has a valid one. Without it, the call fails if the key does not exist, its value is
+     * invalid, or the client starts offline.
+     * @param onChange runs on a thread of the library whenever a new value has replaced the first or a later one
+     */
+    @JvmOverloads
+    public fun <T : Any> config(
+        key: String,
+        parser: ConfigParser<T>,
+        fallback: T? = null,
+        onChange: Consumer<in T> = Consumer {},
+    ): CompletableFuture<LiveConfig<T>> =
+        acquiring("a configuration") { LiveConfig(client.config(key, fallback, onChange::accept, parser::parse)) }
+
     /** Grants a lease of 10 seconds and keeps it alive until the session is closed. */
     public fun session(): CompletableFuture<Session> = acquiring("a session") { Session(client.session()) }
 

@@ -18,8 +18,10 @@ import io.keystead.ResolveOptions
 import io.keystead.ServiceStatus
 import io.keystead.TxnResult
 import io.keystead.async.ClientOptions
+import io.keystead.async.ConfigParser
 import io.keystead.async.Delete
 import io.keystead.async.JobStatus
+import io.keystead.async.LiveConfig
 import io.keystead.async.Owner
 import io.keystead.async.Put
 import io.keystead.async.Resolver
@@ -31,9 +33,9 @@ import java.util.function.Function
 import kotlin.time.toKotlinDuration
 
 /**
- * The client for Java code that waits for each result, on platform threads or virtual threads. It has keys, locks, elections, jobs and
- * the registry; [async] has the rest. Functions that are passed to a method run on the calling thread, except those of a [Check] and a
- * [Candidacy].
+ * The client for Java code that waits for each result, on platform threads or virtual threads. It has keys, configurations, locks,
+ * elections, jobs and the registry; [async] has the rest. Functions that are passed to a method run on the calling thread, except those of
+ * a [Check], a [Candidacy] and a [LiveConfig].
  *
  * Failures are unchecked [io.keystead.KeysteadException]s. An interrupt cancels the call, which fails with
  * [io.keystead.ErrorKind.INTERRUPTED], and the thread stays interrupted.
@@ -118,6 +120,21 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Changes a key and returns its new value, as the method above. */
     public fun updateAndGet(key: String, change: Function<KeyValue?, String?>): String? =
         blocking { client.updateAndGet(key) { change.apply(it) } }
+
+    /**
+     * Follows one key as a typed value. [parser] runs once for each new value.
+     *
+     * @param fallback the value to use until the key has a valid one. Without it, the call fails if the key does not exist, its value is
+     * invalid, or the client starts offline.
+     * @param onChange runs on a thread of the library whenever a new value has replaced the first or a later one
+     */
+    @JvmOverloads
+    public fun <T : Any> config(
+        key: String,
+        parser: ConfigParser<T>,
+        fallback: T? = null,
+        onChange: Consumer<in T> = Consumer {},
+    ): LiveConfig<T> = reading { LiveConfig(client.config(key, fallback, onChange::accept, parser::parse)) }
 
     /** A lock by name. Sends no request. */
     @JvmOverloads

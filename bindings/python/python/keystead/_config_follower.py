@@ -1,0 +1,180 @@
+"""The state of a live configuration, and the thread that updates it.
+
+Both clients use a thread, so the value outlives the event loop that opened it. A forked child starts a thread of its own.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+from . import _background, _forks, _green, _log
+from ._cache import CacheSubscription
+from ._errors import Closed, InvalidArgument, KeysteadError, NotFound, Unavailable
+from ._native import forks
+from ._values import CacheNotice, Data
+
+NAME = "keystead-config"
+# How long a forked child waits for the current value before it uses its parent's, as a resolver does.
+_LOAD_AFTER_FORK_SECS = 0.5
+# Between a child's attempts to load the key, so that a missing permission does not keep the cluster busy.
+_RETRY_SECS = 5.0
+
+
+class Follower:
+    """Follows one key. Its thread must not keep the public object alive, unless that has a callback."""
+
+    def __init__(self, key: Data, parse: Callable[[bytes], Any], default: Any, reopen: Callable[[], Any]) -> None:
+        """`default` is `...` if there is none. `reopen` returns a new native cache of the key."""
+        text = key if isinstance(key, str) else bytes(key).decode(errors="replace")
+        self.name = f'the configuration "{text}"'
+        self._parse, self._open_cache = parse, reopen
+        self.on_change: Callable[[Any], None] = lambda _: None
+        self.on_end: Callable[[], None] = lambda: None
+        # The value, and why it is not the stored one. They are replaced together.
+        self.state: tuple[Any, KeysteadError | None] = default, None
+        self.closed = False
+        # The last value that was read, or None for a missing key.
+        self._stored: object = ...
+        self._cache: Any = None
+        # Why a forked child has no cache.
+        self._failure: KeysteadError | None = None
+        self._forks = forks()
+        self._resuming: dict[int, Any] = {}
+
+    def start(self, native: Any) -> None:
+        """Takes the first value from a new cache, and follows it."""
+        changes = self._subscribe(native)
+        try:
+            self._load(native, changes)
+        except BaseException:
+            self.close()
+            self.on_end()
+            raise
+        _in_background(lambda: self._follow(changes))
+
+    def _subscribe(self, native: Any) -> CacheSubscription:
+        self._cache = native
+        return CacheSubscription(native.subscribe())
+
+    def _load(self, native: Any, changes: CacheSubscription) -> None:
+        has_default = self.state[0] is not ...
+        try:
+            native.len()
+        except Unavailable as cause:
+            if has_default:
+                return
+            raise Unavailable(f"{self.name} has no default, and the cluster is unavailable") from cause
+        try:
+            # The first notice is in memory already.
+            self._apply(next(changes))
+        except (NotFound, InvalidArgument) as rejection:
+            if not has_default:
+                raise
+            self._reject(rejection)
+
+    def _follow(self, changes: CacheSubscription, loaded: threading.Event | None = None) -> None:
+        process = forks()
+        # `error` reports why the cache has ended.
+        with contextlib.suppress(KeysteadError):
+            for notice in changes:
+                try:
+                    is_new = self._apply(notice)
+                except (NotFound, InvalidArgument) as rejection:
+                    is_new = False
+                    self._reject(rejection)
+                if loaded is not None:
+                    loaded.set()
+                if is_new and not self.closed:
+                    self.on_change(self.state[0])
+        # A green thread survives a fork, and its end is not that of the child's configuration.
+        if process == forks():
+            self.on_end()
+
+    def _apply(self, notice: CacheNotice) -> bool:
+        """Parses the value, and returns true, unless it has not changed."""
+        values = [kv.value for kv in notice.kvs] + [it.value if it.kind == "put" else None for it in notice.events]
+        stored = values[-1] if values else None
+        if stored == self._stored:
+            return False
+        try:
+            self.state = self._parsed(stored), None
+        finally:
+            # Set last, so that a child that is forked during the parse repeats it.
+            self._stored = stored
+        return True
+
+    def _parsed(self, stored: bytes | None) -> Any:
+        if stored is None:
+            raise NotFound(f"{self.name} does not exist")
+        try:
+            return self._parse(stored)
+        except Exception as cause:
+            # Only the cause has the parser's message, which may quote a secret.
+            raise InvalidArgument(f"{self.name} is invalid: {type(cause).__name__}") from cause
+
+    def _reject(self, rejection: KeysteadError) -> None:
+        _log.warning(f"{rejection}; keeping the current value")
+        # A traceback would keep the variables of all callers alive, such as their guards.
+        for error in filter(None, (rejection, rejection.__cause__)):
+            error.__traceback__ = None
+        self.state = self.state[0], rejection
+
+    def error(self) -> KeysteadError | None:
+        if self.closed:
+            return Closed(f"{self.name} was closed")
+        return (self._failure if self._cache is None else self._cache.error()) or self.state[1]
+
+    def is_inherited(self) -> bool:
+        return self._forks != forks() and not self.closed
+
+    def resume(self, prepare: Callable[[], None]) -> None:
+        """Follows the key in a forked child, and waits briefly for its current value. Calls `prepare` once before."""
+        # Each process has its own lock, because a thread of the parent may have held that one.
+        with self._resuming.setdefault(forks(), _green.new_lock()):
+            if not self.is_inherited():
+                return
+            _forks.notice()
+            prepare()
+            self._cache, self._failure = None, Unavailable(f"{self.name} has not been loaded since the fork")
+            loaded = threading.Event()
+            _in_background(lambda: self._reopen(loaded))
+            try:
+                loaded.wait(_LOAD_AFTER_FORK_SECS)
+            finally:
+                self._forks = forks()
+
+    def _reopen(self, loaded: threading.Event) -> None:
+        process = forks()
+        while process == forks() and not self.closed and not isinstance(self._failure, Closed):
+            try:
+                changes = self._subscribe(self._open_cache())
+            except KeysteadError as failure:
+                if not isinstance(failure, Closed) and failure.args != getattr(self._failure, "args", ()):
+                    _log.warning(f"cannot load {self.name} after the fork; retrying: {failure}")
+                self._failure = failure
+                loaded.set()
+                time.sleep(_RETRY_SECS)
+            else:
+                # `close` may have missed the new cache.
+                if self.closed:
+                    self.close()
+                self._follow(changes, loaded)
+                return
+
+    def close(self) -> None:
+        self.closed = True
+        if self._cache is not None:
+            self._cache.close()
+
+
+def _in_background(work: Callable[[], None]) -> None:
+    if green := _green.patcher():
+        # A patched `Thread` would print a KeyError when it ends in a forked child. A fork may also precede the start.
+        process = forks()
+        green.spawn(lambda: work() if process == forks() else None)
+    else:
+        _background.on_thread(NAME, work)

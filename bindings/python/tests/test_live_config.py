@@ -1,0 +1,172 @@
+"""A live configuration has the last good value of its key, also in a forked child."""
+
+import asyncio
+import gc
+import threading
+from typing import Any
+
+import pytest
+from servers import until
+from test_processes import run
+
+import keystead
+
+
+def state(config: Any) -> tuple[object, type | None]:
+    return config.current, config.error and type(config.error)
+
+
+def test_a_configuration_keeps_its_last_good_value(
+    face: Any, client: Any, other: keystead.Client, caplog: pytest.LogCaptureFixture
+) -> None:
+    parsed: list[bytes] = []
+
+    def parse(value: bytes) -> int:
+        parsed.append(value)
+        return int(value)
+
+    other.put("workers", "4")
+    with face.entered(client.config("workers", parse)) as config:
+        assert state(config) == (4, None)
+        other.put("workers", "secret")
+        until(lambda: state(config) == (4, keystead.InvalidArgument), "rejection")
+        assert isinstance(config.error.__cause__, ValueError)
+        other.put("workers", "secret")
+        other.delete("workers")
+        until(lambda: state(config) == (4, keystead.NotFound), "deletion")
+        other.put("workers", "8")
+        until(lambda: state(config) == (8, None), "new value")
+    assert state(config) == (8, keystead.Closed)
+    assert parsed == [b"4", b"secret", b"8"]
+    assert [message for message in caplog.messages if "workers" in message] == [
+        'the configuration "workers" is invalid: ValueError; keeping the current value',
+        'the configuration "workers" does not exist; keeping the current value',
+    ]
+
+
+def test_a_bad_first_value_fails_with_its_key_unless_there_is_a_default(
+    face: Any, client: Any, other: keystead.Client
+) -> None:
+    for kind in (keystead.NotFound, keystead.InvalidArgument):
+        with pytest.raises(kind, match="workers"):
+            face.do(client.config("workers", int))
+        with face.entered(client.config("workers", int, default=None)) as config:
+            assert state(config) == (None, kind)
+        other.put("workers", "many")
+    with pytest.raises(TypeError, match="callable"):
+        client.config("workers", 4)
+
+
+def test_a_configuration_with_a_default_starts_during_an_outage(face: Any, server: keystead.Server) -> None:
+    with server.client() as admin:
+        admin.put("workers", "4")
+    server.kill()
+    with face.entered(face.connect(server.endpoint, offline_start=True)) as client:
+        with pytest.raises(keystead.Unavailable, match="workers"):
+            face.do(client.config("workers", int))
+        config = face.do(client.config("workers", int, default=1))
+        assert state(config) == (1, keystead.Unavailable)
+        server.start()
+        until(lambda: state(config) == (4, None), "first value")
+    until(lambda: state(config) == (4, keystead.Closed), "end with the client")
+
+
+def test_a_callback_gets_each_good_change_and_keeps_its_configuration_alive(other: keystead.Client) -> None:
+    seen: list[int] = []
+
+    def fail(workers: int) -> None:
+        seen.append(workers)
+        raise RuntimeError("expected by this test")
+
+    other.put("workers", "4")
+    other.config("workers", int, on_change=fail)
+    gc.collect()
+    for value in ("5", "many", "6"):
+        other.put("workers", value)
+    until(lambda: seen == [5, 6], "callbacks")
+
+
+def test_a_dropped_configuration_ends_its_thread(other: keystead.Client) -> None:
+    before = set(threading.enumerate())
+    config = other.config("workers", int, default=1)
+    [thread] = [each for each in set(threading.enumerate()) - before if each.name == "keystead-config"]
+    del config
+    thread.join(60)
+    assert not thread.is_alive()
+
+
+def test_an_async_callback_runs_on_its_loop_and_the_value_outlives_that(other: keystead.Client) -> None:
+    async def open_and_change() -> keystead.AsyncLiveConfig[int]:
+        seen: asyncio.Queue[int] = asyncio.Queue()
+        config = await other.aio.config("workers", int, default=1, on_change=seen.put)
+        await other.aio.put("workers", "4")
+        assert await asyncio.wait_for(seen.get(), 60) == 4
+        return config
+
+    config = asyncio.run(open_and_change())
+    other.put("workers", "8")
+    until(lambda: config.current == 8, "change after the loop's end")
+
+
+@pytest.mark.parametrize("fork", ["os.fork", "ctypes.PyDLL(None).fork"], ids=["python", "c"])
+@pytest.mark.parametrize("opening", ["client.config(key, int)", "asyncio.run(client.aio.config(key, int))"])
+def test_a_configuration_follows_a_fork(keystead_member: Any, prefix: str, fork: str, opening: str) -> None:
+    program = f"""
+        import asyncio, ctypes, os, sys, time
+        import keystead
+        from testbed import until
+
+        client, key = keystead.Client(sys.argv[1], deadline=60), sys.argv[2]
+        client.put(key, "4")
+        config = {opening}
+        # A fork in C does not reset the interpreter's lock, for which no other thread may be waiting.
+        time.sleep(0.5)
+        if (child := {fork}()) == 0:
+            for workers in (5, 6):
+                client.put(key, str(workers))
+                until(lambda: (config.current, config.error) == (workers, None), "the child's value")
+            os._exit(0)
+        assert os.waitpid(child, 0)[1] == 0
+        until(lambda: config.current == 6, "the parent's value")
+    """
+    run(program, keystead_member.endpoint, prefix)
+
+
+@pytest.mark.parametrize("patch", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"])
+def test_a_callback_follows_a_fork_without_a_read(keystead_member: Any, prefix: str, patch: str) -> None:
+    program = f"""
+        {patch}
+        import os, queue, sys
+        import keystead
+
+        client, key, seen = keystead.Client(sys.argv[1], deadline=60), sys.argv[2], queue.Queue()
+        client.put(key, "1")
+        client.config(key, int, on_change=seen.put)
+        if (child := os.fork()) == 0:
+            os._exit(seen.get(timeout=60))
+        client.put(key, "7")
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+    """
+    run(program, keystead_member.endpoint, prefix)
+
+
+def test_a_child_has_its_parents_value_during_an_outage(pausable: Any) -> None:
+    program = """
+        import os, signal, sys
+        import keystead
+        from servers import stop
+        from testbed import until
+
+        client, member = keystead.Client(sys.argv[1], deadline=60), int(sys.argv[2])
+        client.put("workers", "4")
+        config = client.config("workers", int)
+        stop(member)
+        if (child := os.fork()) == 0:
+            assert config.current == 4 and isinstance(config.error, keystead.Unavailable)
+            os.kill(member, signal.SIGCONT)
+            client.put("workers", "8")
+            until(lambda: (config.current, config.error) == (8, None), "the child's value")
+            os._exit(0)
+        assert os.waitpid(child, 0)[1] == 0
+    """
+    run(program, pausable.endpoint, str(pausable.pid))
