@@ -33,6 +33,12 @@
       <artifactId>kotlinx-serialization-json-jvm</artifactId>
       <version>1.9.0</version>
     </dependency>
+    <!-- For the manual's configuration in Java. -->
+    <dependency>
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>2.21.4</version>
+    </dependency>
     <!-- Only for compiling a snippet of the API reference. -->
     <dependency>
       <groupId>io.ktor</groupId>

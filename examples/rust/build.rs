@@ -21,7 +21,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// The configuration snippet gets its key, and a test of its reloading.
 fn statement(block: &str) -> String {
     if block.contains("config/app.json") {
-        let check = "check_reloading(&client, || config.borrow().workers).await?;";
+        let check = "check_reloading(&client, || config.current().workers).await?;";
         return format!("{{ edit(&client, EDITS.lines().take(1)).await?; {block} {check} }}\n");
     }
     let function = block.split_once("async fn ");

@@ -3,6 +3,7 @@
     snippets.py source LANGUAGE       prints the program, for c, cpp, kotlin or java
     snippets.py output LANGUAGE       prints what the snippets' `prints` comments promise
     snippets.py reference LANGUAGE    prints the snippets that are only compiled, for c, cpp, kotlin or python
+    snippets.py guides DIRECTORY      writes each other Python snippet of the manual to a file, for type checkers
 
 A snippet is a whole program, or statements that use `client`. The right column of a "Coming from" table is one more.
 The program deletes all keys at `ETCDCTL_ENDPOINTS` before each snippet. test_language_pages.py runs Python's snippets.
@@ -68,6 +69,7 @@ PRELUDES = {
     "python": """
         # mypy: allow-untyped-defs, allow-untyped-calls, allow-untyped-decorators
         # mypy: disable-error-code="import-not-found, import-untyped"
+        # pyright: reportMissingImports=false
         import threading
         from typing import Any, Callable
         import keystead
@@ -128,7 +130,10 @@ def in_c(bodies: dict[str, str]) -> str:
 
 
 def in_cpp(bodies: dict[str, str]) -> str:
-    blocks = (code.replace("int main()", "") for code in bodies.values())
+    # A snippet that waits for SIGTERM gets it.
+    blocks = (
+        code.replace("int main()", "").replace("sigwait(", "raise(SIGTERM); sigwait(") for code in bodies.values()
+    )
     calls = "".join(f'client.remove(keystead::prefix("")); {{\n{block}}}\n' for block in blocks)
     return f"#include <cstdlib>\nint main() {{ const keystead::Client client({SHOWN_ENDPOINT});\n{calls}}}"
 
@@ -172,6 +177,19 @@ def reference(language: str) -> str:
     return textwrap.dedent(PRELUDES[language]) + "".join(functions)
 
 
+def guides(directory: str) -> str:
+    references = {page for pattern in REFERENCE_PAGES["python"] for page in REPOSITORY.glob(pattern)}
+    for page in {REPOSITORY / "README.md", *REPOSITORY.glob("docs/*.md")} - references:
+        text = page.read_text()
+        for number, code in enumerate(code_blocks("python", text) if "```python" in text else []):
+            prelude = "" if "import keystead" in code else "import keystead\nclient = keystead.Client()\n"
+            # A program that begins with its file name may be imported by another.
+            named = re.match(r"# (\w+\.py)\n", code)
+            with Path(directory, named[1] if named else f"{page.stem.replace('-', '_')}_{number}.py").open("x") as file:
+                file.write(prelude + code)
+    return ""
+
+
 def as_function(language: str, name: str, code: str) -> str:
     if language == "python":
         parameters = "client: keystead.AsyncClient" if "await client" in code else ""
@@ -181,7 +199,7 @@ def as_function(language: str, name: str, code: str) -> str:
 
 
 if __name__ == "__main__":
-    actions = {"source": source, "output": output, "reference": reference}
+    actions = {"source": source, "output": output, "reference": reference, "guides": guides}
     if len(sys.argv) != 3 or sys.argv[1] not in actions:
         sys.exit(__doc__)
     sys.stdout.write(actions[sys.argv[1]](sys.argv[2]))

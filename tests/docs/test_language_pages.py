@@ -3,6 +3,7 @@
 import inspect
 import os
 import re
+import signal
 from typing import Any
 
 import pytest
@@ -11,9 +12,11 @@ from snippets import REPOSITORY, SHOWN_ENDPOINT, code_blocks, promised_output, s
 import keystead
 
 SECTIONS = (
-    "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Configuration,Lock,Election,Discovery,Errors,Testing"
+    "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Configuration,Lock,Election,Discovery,"
+    "Stop cleanly,Errors,Testing"
 )
 LANGUAGES = ["rust", "python", "kotlin", "c"]
+IMPORT_OR_TYPE = re.compile(r"import |#include|#\[derive|@Serializable|struct |class |record |    workers: ")
 GUIDES = ["clients*.md", "locks.md", "queues.md", "watches.md", "writes.md"]
 GUIDE_SNIPPETS = [
     code
@@ -35,6 +38,20 @@ def test_a_new_developer_reads_at_most_6000_words(language: str) -> None:
     assert sum(len((REPOSITORY / page).read_text().split()) for page in pages) <= 6000
 
 
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_configuration_snippet_is_short_and_reads_the_key_that_its_link_stores(language: str) -> None:
+    def section(page: str, title: str) -> str:
+        return (REPOSITORY / "docs" / page).read_text().partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+
+    text = section(f"{language}.md", "Configuration")
+    assert "(configuration.md#reload-it-in-an-application)" in text
+    [key] = re.findall(r"--key (\S+)", section("configuration.md", "Reload it in an application"))
+    for code in re.findall(r"```\w+\n(.*?)```", text, re.DOTALL):
+        lines = [line for line in code.splitlines() if line and not IMPORT_OR_TYPE.match(line)]
+        assert f'"{key}"' in code
+        assert len(lines) <= 5, lines
+
+
 def test_the_rust_statements_of_the_readme_are_among_those_that_are_compiled() -> None:
     [shown] = code_blocks("rust", (REPOSITORY / "README.md").read_text())
     compiled = "".join(code_blocks("rust", (REPOSITORY / "docs/rust.md").read_text()))
@@ -53,6 +70,7 @@ def test_a_python_snippet_prints_what_it_promises(
     for variable in [name for name in os.environ if name.startswith(("ETCDCTL_", "KEYSTEAD_PROFILE"))]:
         monkeypatch.delenv(variable)
     monkeypatch.setenv("ETCDCTL_ENDPOINTS", keystead_server.endpoint)
+    request.addfinalizer(lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
     names: dict[str, Any] = {} if "import keystead" in code else {"keystead": keystead, "client": keystead_client}
     exec(code.replace(SHOWN_ENDPOINT, repr(keystead_server.endpoint)), names)
     for test in re.findall(r"def (test_\w+)", code):
