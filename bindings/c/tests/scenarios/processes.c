@@ -3,6 +3,7 @@
 
 #include <dirent.h>
 #include <malloc.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -26,6 +27,26 @@ void a_client_connects_to_whoever_answers(void) {
     check(synced->len == 1);
     ks_client *there = ok(ks_at(here, synced->texts[0]));
     check(ok(ks_get(there, t("nothing"))) == NULL);
+}
+
+void a_session_dials_a_second_endpoint_unless_the_spare_is_turned_off(void) {
+    /* A session is 2 to 4 s old at its first spare. */
+    enum { FIRST_SPARE_MS = 4500 };
+    ks_texts *known = keep(ks_endpoints(client, &error));
+    for (int is_off = 0; is_off < 2; is_off++) {
+        struct pollfd second = {.fd = socket(AF_INET, SOCK_STREAM, 0), .events = POLLIN};
+        struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+        socklen_t size = sizeof address;
+        check(bind(second.fd, (void *)&address, size) == 0 && getsockname(second.fd, (void *)&address, &size) == 0);
+        char both[512];
+        snprintf(both, sizeof both, "%s,127.0.0.1:%d", known->texts[0], ntohs(address.sin_port));
+        ks_client *here = ok(ks_connect(both, OPTIONS(ks_connect_options, .deadline_ms = LIMIT_MS, .no_spare_connection = is_off)));
+        ok(ks_session_open(here, 10000));
+        /* Until now the port has refused connections, so the client uses the member. */
+        check(listen(second.fd, 1) == 0 && poll(&second, 1, is_off ? FIRST_SPARE_MS : LIMIT_MS) == !is_off);
+        ok(ks_close(here));
+        check(close(second.fd) == 0);
+    }
 }
 
 void a_profile_supplies_what_is_not_given(void) {

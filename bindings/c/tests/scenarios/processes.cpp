@@ -6,6 +6,8 @@
 #include <filesystem>
 #include <fstream>
 
+#include <netinet/in.h>
+#include <poll.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -204,4 +206,24 @@ SCENARIO(nothing_is_left_behind) {
     for (int round = 0; round < 20; ++round) open_and_close();
     until([&] { return entries("/proc/self/fd") <= descriptors; });
     expect(entries("/proc/self/task") <= threads);
+}
+
+SCENARIO(a_session_dials_a_second_endpoint_unless_the_spare_is_turned_off) {
+    // A session is 2 to 4 s old at its first spare.
+    constexpr int FIRST_SPARE_MS = 4500;
+    for (const bool wants_spare : {true, false}) {
+        pollfd second{socket(AF_INET, SOCK_STREAM, 0), POLLIN, 0};
+        sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
+        socklen_t size = sizeof address;
+        auto* generic = reinterpret_cast<sockaddr*>(&address);
+        expect(bind(second.fd, generic, size) == 0 && getsockname(second.fd, generic, &size) == 0);
+        ConnectOptions options = patient();
+        if (!wants_spare) options.spare_connection = false;
+        const Client here(client.endpoints().front() + ",127.0.0.1:" + std::to_string(ntohs(address.sin_port)), options);
+        const Session session = here.session(10s);
+        // Until now the port has refused connections, so the client uses the member.
+        expect(listen(second.fd, 1) == 0);
+        expect(poll(&second, 1, wants_spare ? 60'000 : FIRST_SPARE_MS) == (wants_spare ? 1 : 0));
+        expect(close(second.fd) == 0);
+    }
 }

@@ -77,6 +77,7 @@
     DO(a_profile_supplies_what_is_not_given)                                                                                                \
     DO(a_deadline_ends_a_call_to_a_member_that_hangs)                                                                                       \
     DO(a_signal_handler_ends_a_wait)                                                                                                        \
+    DO(a_session_dials_a_second_endpoint_unless_the_spare_is_turned_off)                                                                    \
     DO(a_closed_client_says_so)                                                                                                             \
     DO(a_holder_that_is_frozen_is_told_before_it_writes)                                                                                    \
     DO(a_child_has_a_client_of_its_own)                                                                                                     \
