@@ -6,6 +6,7 @@ import subprocess
 import pytest
 import testbed
 from servers import KEYSTEAD
+from test_processes import run
 
 import keystead
 
@@ -51,3 +52,30 @@ def test_a_namespace_keeps_a_job_within_the_keys_of_its_user(cluster):
     with keystead.Client(profile=cluster / "worker", namespace="app/", deadline=60, lazy=True) as client:
         report = client.job("report", every="1h", tick=lambda: keystead.Tick.scheduled(1))(lambda: "ran")
         assert [report(), report()] == ["ran", None]
+
+
+def test_a_forked_child_logs_in_during_a_second_rotation_of_the_password(pausable, tmp_path):
+    with keystead.Client(pausable.endpoint, deadline=60) as admin:
+        admin.auth.add_user("root", "first")
+        admin.auth.grant_role("root", "root")
+        admin.auth.enable()
+    for name, text in {"endpoints": pausable.endpoint, "user": "root", "password": "first"}.items():
+        (tmp_path / name).write_text(text)
+
+    program = """
+        import os, pathlib, sys, keystead
+        password = pathlib.Path(sys.argv[1], "password")
+        client = keystead.Client(profile=sys.argv[1], deadline=60, dial_timeout=60)
+        password.write_text("second")
+        client.auth.change_password("root", "second")
+        client.put("k", "parent")
+
+        # The cluster does not have this one yet, and no longer has the one that the parent started with.
+        password.write_text("third")
+        if (child := os.fork()) == 0:
+            client.put("k", "child")
+            os._exit(0)
+        os.waitpid(child, 0)
+        print(client.get("k").value.decode())
+        """
+    assert run(program, str(tmp_path)) == ["child"]
