@@ -8,6 +8,7 @@ import sys
 import textwrap
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from servers import until
@@ -178,3 +179,91 @@ def test_a_signal_handler_can_make_requests_and_fork_while_a_request_waits(pausa
         str(pausable.pid),
     )
     assert told == ["3"]
+
+
+class TimeLimit(BaseException):
+    pass
+
+
+@contextlib.contextmanager
+def interrupted():
+    """Expects a signal handler to end the block, which must wait."""
+
+    def expire(*_):
+        raise TimeLimit
+
+    previous = signal.signal(signal.SIGUSR1, expire)
+    timer = threading.Timer(0.2, signal.raise_signal, [signal.SIGUSR1])
+    try:
+        with pytest.raises(TimeLimit):
+            timer.start()
+            yield
+    finally:
+        timer.cancel()
+        timer.join()
+        signal.signal(signal.SIGUSR1, previous)
+
+
+@pytest.mark.parametrize("step", ["lock", "unlock"])
+def test_a_lock_that_is_interrupted_before_its_response_leaves_no_key(pausable, step):
+    with keystead.Client(pausable.endpoint, deadline=60) as client:
+        lock = client.lock("x", ttl=600)
+        # The session exists from here on.
+        with lock:
+            warm_up(client)
+        guard = lock.lock() if step == "unlock" else None
+        before = client.put("k", "v").header.revision
+        pausable.pause()
+        with interrupted():
+            guard.unlock() if guard else lock.lock()
+        pausable.resume()
+        until(lambda: (read := client.range(prefix="x/")).header.revision > before and not read.kvs, "removal")
+
+
+def test_a_lock_and_an_unlock_outlast_the_loss_of_their_requests(own_member):
+    def with_crash(call):
+        warm_up(client)
+        own_member.pause()
+        running = pool.submit(call)
+        # If the request has not been sent by then, the test only proves less.
+        time.sleep(0.2)
+        own_member.kill()
+        own_member.start()
+        return running.result()
+
+    with keystead.Client(own_member.endpoint, deadline=60) as client, ThreadPoolExecutor(1) as pool:
+        guard = with_crash(client.lock("x", session=client.session(600)).lock)
+        assert [kv.key for kv in client.range(prefix="x/")] == [guard.key]
+        with_crash(guard.unlock)
+        assert client.locks() == []
+
+
+def test_a_busy_thread_waits_for_a_held_lock_and_is_told_of_a_loss(keystead_member, prefix):
+    def release():
+        until(lambda: rival.range(prefix="x/").count == 2, "waiter")
+        theirs.unlock()
+
+    with (
+        keystead.Client(keystead_member.endpoint, namespace=prefix) as client,
+        keystead.Client(keystead_member.endpoint, namespace=prefix) as rival,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        theirs = pool.submit(rival.lock("x").lock).result()
+        warm_up(client)
+        assert client.try_lock("x") is None
+        releasing = pool.submit(release)
+        guards = [client.lock(name).lock() for name in "xyz"]
+        releasing.result()
+        rival.delete(prefix="")
+        assert [guard.lost(60) for guard in guards] == ["revoked"] * 3
+
+
+@pytest.mark.filterwarnings("ignore::keystead.DroppedWarning")
+def test_a_lock_does_not_overtake_a_release_in_the_background(keystead_member, prefix):
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client:
+        lock, rwlock = client.lock("x"), client.rwlock("y")
+        warm_up(client)
+        for _ in range(30):
+            # Each guard is dropped at once.
+            for attempt in [lock.try_lock, lock.try_lock, rwlock.try_read, rwlock.try_write]:
+                assert attempt()

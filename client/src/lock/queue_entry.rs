@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::DeleteRangeRequest;
 use keystead_proto::mvccpb::KeyValue;
+use scopeguard::ScopeGuard;
 use tokio::time::sleep;
 use tonic::Code;
 
@@ -203,15 +204,43 @@ impl QueueEntry {
         session.run(async move { report(self.release().await) });
     }
 
-    /// Removes the entry, but not a later key of the same name. Returns true if it existed.
+    /// Like [`QueueEntry::release_in_background`], but makes the first attempt on a waiting thread.
+    /// If that fails or the future is dropped, the session's task takes over.
+    pub(super) async fn release_on_this_thread(
+        self,
+        report: impl FnOnce(Result<bool>) + Send + 'static,
+    ) {
+        let client = self.client.clone().for_waiting_thread();
+        let entry = scopeguard::guard(self, |entry| entry.release_in_background(drop));
+        let response = client.txn(entry.release_txn()).await;
+        let entry = ScopeGuard::into_inner(entry);
+
+        match response {
+            Ok(done) => {
+                entry.forget();
+                report(Ok(done.succeeded));
+            }
+            Err(error) => {
+                let may_have_removed = error.outcome == Outcome::Unknown;
+                entry.release_in_background(move |outcome| {
+                    report(outcome.map(|existed| existed || may_have_removed));
+                });
+            }
+        }
+    }
+
+    /// Deletes the entry, but not a later key of the same name. So it is safe to repeat.
+    fn release_txn(&self) -> Txn {
+        let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
+        Txn::when([self.owner()]).then([delete])
+    }
+
+    /// Removes the entry. Returns true if it existed.
     ///
     /// # Errors
     /// `LockLost`: the session has ended. Transient failures are retried until then. After a loss
     /// or a refusal, the removal continues in the background.
     async fn release(self) -> Result<bool> {
-        let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
-        let txn = Txn::when([self.owner()]).then([delete]);
-
         let mut failures = 0;
         let mut unknown = false;
         loop {
@@ -223,7 +252,7 @@ impl QueueEntry {
                 }
                 return Err(lost(loss));
             }
-            match self.client.txn(txn.clone()).await {
+            match self.client.txn(self.release_txn()).await {
                 Ok(done) => {
                     self.forget();
                     // An earlier attempt with an unknown outcome may have removed the key.
