@@ -14,6 +14,8 @@ PACKAGE = BINDINGS / "python/python/keystead"
 
 # The base classes that make a class one of the two faces.
 FACES = {"Blocking", "OnLoop"}
+# Base classes that stay in the stubs, because modules without a stub use their private methods.
+KEPT_BASES = {"Holding"}
 # What the stubs use and the sources need not import, by name.
 IMPORTS = {"Any": "typing", "Coroutine": "collections.abc", "Opening": "._modes"}
 # Special methods that only report mistakes. In a stub they would hide those from type checkers.
@@ -97,10 +99,10 @@ def _imports(package: Package, module: str, code: str) -> str:
 
 
 def _class(package: Package, name: str) -> str:
-    """A base class with a face stays a base class. The members of all others are copied."""
+    """A base class with a face stays a base class, as do `KEPT_BASES`. The members of all others are copied."""
     ancestors = package.ancestors(name)
     of_asyncio = "OnLoop" in ancestors
-    bases = [base for base in ancestors if package.has_face(base)]
+    bases = [base for base in ancestors if package.has_face(base) or base in KEPT_BASES]
     in_bases = {each for base in bases for each in [*package.ancestors(base), base]}
     bases = [base for base in bases if not any(base in package.ancestors(other) for other in bases)]
     members: dict[str, list[str]] = {}
@@ -120,7 +122,7 @@ def _class(package: Package, name: str) -> str:
                     continue
                 method = _method(node, of_asyncio)
                 if of_asyncio and owner != name:
-                    method = re.sub(r"\w+", lambda word: _twin(package, word[0]), method)
+                    method = re.sub(r"(?<![\w.])\w+", lambda word: _twin(package, word[0]), method)
                 body = _literal(docstrings[node.name], of_asyncio) or ["..."]
                 own.setdefault(node.name, []).append("\n    ".join([method, *body]))
         members |= own

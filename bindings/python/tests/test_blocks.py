@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 from concurrent.futures import ThreadPoolExecutor
 
 import anyio
@@ -27,6 +28,14 @@ def stacked(manager):
         yield stack.enter_context(manager)
 
 
+def stacked_by_helpers(manager):
+    def enter(stack, depth):
+        return enter(stack, depth - 1) if depth else stack.enter_context(manager)
+
+    with contextlib.ExitStack() as stack:
+        yield enter(stack, 5)
+
+
 def test_a_block_ends_on_another_thread(other):
     lock = other.lock("x")
     with ThreadPoolExecutor(1) as pool:
@@ -42,7 +51,7 @@ async def test_a_block_ends_in_another_task(other):
     assert not guard.held and other.locks() == []
 
 
-@pytest.mark.parametrize("form", [block, stacked])
+@pytest.mark.parametrize("form", [block, stacked, stacked_by_helpers])
 @pytest.mark.parametrize("lost_ends_first", [True, False])
 def test_a_block_that_lost_its_lock_does_not_release_the_next_holder(other, form, lost_ends_first):
     lock = other.lock("x")
@@ -57,6 +66,30 @@ def test_a_block_that_lost_its_lock_does_not_release_the_next_holder(other, form
     assert guard.held == lost_ends_first
     next(holding, None)
     assert other.locks() == []
+
+
+@pytest.mark.parametrize("forms", list(itertools.product([block, stacked, stacked_by_helpers], repeat=2)))
+@pytest.mark.parametrize("ending", [0, 1])
+def test_interleaved_blocks_of_one_thread_release_their_own_permits(other, forms, ending):
+    semaphore = other.semaphore("s", 2)
+    blocks = [form(semaphore) for form in forms]
+    guards = [next(each) for each in blocks]
+    next(blocks[ending], None)
+    assert not guards[ending].held and guards[1 - ending].held
+    next(blocks[1 - ending], None)
+
+
+def test_a_block_that_is_begun_through_a_callback_ends_by_its_thread(other):
+    def call(function, *args, depth=5):
+        return call(function, *args, depth=depth - 1) if depth else function(*args)
+
+    semaphore = other.semaphore("s", 2)
+    with ThreadPoolExecutor(1) as pool:
+        theirs = pool.submit(semaphore.__enter__).result()
+    mine = call(semaphore.__enter__)
+    semaphore.__exit__(None, None, None)
+    assert theirs.held and not mine.held
+    theirs.unlock()
 
 
 def test_blocks_of_one_job_record_their_own_runs(other):
@@ -135,11 +168,3 @@ async def test_a_lock_that_arrives_together_with_a_cancellation_is_released(othe
         taking.throw(asyncio.CancelledError())
     until(lambda: other.locks() == [], "release")
     assert kept.traceback
-
-
-def test_a_block_of_a_free_lock_reads_the_stack_once(other, monkeypatch):
-    reads, frames = [], keystead._blocks._frames
-    monkeypatch.setattr(keystead._blocks, "_frames", lambda: reads.append(1) or frames())
-    with other.lock("x"):
-        pass
-    assert len(reads) == 1

@@ -10,7 +10,7 @@ import sys
 import threading
 import warnings
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from types import CodeType, FrameType
 from typing import Any, Generic, NamedTuple, TypeVar
@@ -19,7 +19,7 @@ from ._event_loop import current_loop, current_task
 
 _T = TypeVar("_T")
 _ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
-_ENTERING = ("__enter__", "__aenter__")
+_ENTERING = frozenset({"__enter__", "__aenter__"})
 
 
 class CallSite(NamedTuple):
@@ -35,32 +35,68 @@ class CallSite(NamedTuple):
         warnings.warn_explicit(text, RuntimeWarning, *self, registry)
 
 
+_UNKNOWN_PLACE = CallSite("<unknown>", 0, "")
+
+
 def runner() -> Any:
     """The task, green thread or thread that runs the caller."""
-    if task := current_task():
-        return task
+    return current_task() or _thread()
+
+
+def _thread() -> Any:
+    """The green thread or thread that runs the caller."""
     if (current := getattr(sys.modules.get("greenlet"), "getcurrent", None)) and current().parent is not None:
         return current()
     return threading.current_thread()
 
 
-def scheduler() -> int:
-    """Identifies what a blocking call would stop: the running event loop, or else the caller's thread."""
-    return id(current_loop() or runner())
-
-
 class Site:
-    """Where the application calls the client right now."""
+    """Where the application calls the client right now.
 
-    __slots__ = ("_calls", "place", "runner", "scheduler")
+    By default it has only the functions that the call acts for, so its cost does not depend on the depth of the stack.
+    That identifies a `with` block, which ends in the function that began it. A block that is begun in another way may
+    end anywhere, so its site has the whole stack.
+    """
 
-    def __init__(self) -> None:
-        frames = list(_frames())
-        # The functions that are running, innermost first, each with the offset of its current instruction.
-        self._calls = {(id(frame), id(frame.f_code)): (frame.f_code, frame.f_lasti) for frame in frames}
-        self.place = _place(frames)
-        self.runner = weakref.ref(runner())
-        self.scheduler = scheduler()
+    __slots__ = ("_calls", "is_on_loop", "place", "runner", "scheduler")
+
+    def __init__(self, *, whole_stack: bool = False) -> None:
+        # The application's running functions, innermost first, each with the offset of its current instruction.
+        self._calls: dict[tuple[int, int], tuple[CodeType, int]] = {}
+        self.place = _UNKNOWN_PLACE
+        self._read_stack(sys._getframe(1), whole_stack)
+
+        loop = current_loop()
+        caller = _thread() if loop is None else runner()
+        self.is_on_loop = loop is not None
+        self.runner = weakref.ref(caller)
+        # Identifies what a blocking call would stop: the running event loop, or else the caller's thread.
+        self.scheduler = id(caller if loop is None else loop)
+
+    def _read_stack(self, frame: FrameType | None, whole_stack: bool) -> None:
+        in_task, needs_caller = False, True
+        while frame is not None:
+            code = frame.f_code
+            if code.co_flags & _ASYNC:
+                in_task = True
+            elif in_task:
+                # The rest belongs to the event loop, which all tasks share.
+                return
+
+            if not (module := frame.f_globals.get("__name__", "")).startswith("keystead."):
+                # Unlike a `with` statement, a function such as `ExitStack.enter_context` names the method.
+                if not self._calls and not _ENTERING.isdisjoint(code.co_names):
+                    whole_stack = True
+                self._calls[id(frame), id(code)] = code, frame.f_lasti
+                if self.place is _UNKNOWN_PLACE and module != "contextlib":
+                    self.place = CallSite(code.co_filename, frame.f_lineno, module)
+
+                # `follows` looks no further than two functions in a row that are not entering a block.
+                is_entering = code.co_name in _ENTERING
+                if not (whole_stack or is_entering or needs_caller or self.place is _UNKNOWN_PLACE):
+                    return
+                needs_caller = is_entering
+            frame = frame.f_back
 
     def still_runs(self) -> bool:
         """Whether the function that made this call has not returned. A task or a green thread counts as one function."""
@@ -77,7 +113,9 @@ class Site:
         return next((depth for depth, call in enumerate(self._calls) if call in earlier._calls), sys.maxsize)
 
     def follows(self, earlier: "Site") -> bool:
-        """Whether the function that made the earlier call has gone on from there and now waits for this one."""
+        """Whether the function that made the earlier call has gone on from there and now waits for this one. This site must
+        have the whole stack.
+        """
         calls = list(earlier._calls.items())
         entering = [code.co_name in _ENTERING for _, (code, _) in calls] + [False]
         for depth, (call, (code, offset)) in enumerate(calls):
@@ -89,27 +127,6 @@ class Site:
         return False
 
 
-def _frames() -> Iterator[FrameType]:
-    """The application's frames, innermost first. In a task they end below the event loop, which all tasks share."""
-    frame: FrameType | None = sys._getframe(1)
-    in_task = False
-    while frame is not None:
-        if frame.f_code.co_flags & _ASYNC:
-            in_task = True
-        elif in_task:
-            return
-        if not frame.f_globals.get("__name__", "").startswith("keystead."):
-            yield frame
-        frame = frame.f_back
-
-
-def _place(frames: list[FrameType]) -> CallSite:
-    for frame in frames:
-        if (module := frame.f_globals.get("__name__", "")) != "contextlib":
-            return CallSite(frame.f_code.co_filename, frame.f_lineno, module)
-    return CallSite("<unknown>", 0, "")
-
-
 def _has_gone_on(code: CodeType, before: int, now: int) -> bool:
     """False for the loop of a thread pool, which is in the same call for every job. One call has several offsets."""
     low, high = sorted((before, now))
@@ -118,7 +135,7 @@ def _has_gone_on(code: CodeType, before: int, now: int) -> bool:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Block(Generic[_T]):
     """An open block. It is `scoped` if it is a `with` block, and not if the application must end it with a call."""
 
@@ -146,13 +163,14 @@ class Blocks(Generic[_T]):
         self._open.pop(site, None)
 
     def end(
-        self, taken: list[Block[_T] | None], may_end: Callable[[Block[_T]], bool] = lambda _: True
+        self, taken: list[Block[_T] | None], may_end: Callable[[Block[_T]], bool] | None = None
     ) -> Block[_T] | None:
         """Moves the caller's block into `taken` and returns it. None if the caller has none. A second call with the same
         list returns the same, also if the first was interrupted.
         """
         while not taken:
-            if sites := [site for site, block in self._open.copy().items() if may_end(block)]:
+            blocks = self._open.copy()
+            if sites := list(blocks) if may_end is None else [site for site in blocks if may_end(blocks[site])]:
                 # One native call, which no signal handler can divide. It adds nothing if another thread was faster.
                 taken.extend(filter(None, map(self._open.pop, [_of_caller(sites)], [None])))
             else:
@@ -161,10 +179,18 @@ class Blocks(Generic[_T]):
 
 
 def _of_caller(sites: list[Site]) -> Site:
+    """The site of the block that the caller ends. Of nested blocks the latest ends first."""
     if len(sites) == 1:
         return sites[0]
+
+    # A `with` statement ends its block in the function that began it.
     here = Site()
-    # Of nested blocks the latest ends first.
+    if own := [site for site in sites if here.distance(site) == 0]:
+        return own[-1]
+
+    here = Site(whole_stack=True)
     nearest = min(reversed(sites), key=here.distance)
-    # Without a clue take the oldest: of one lock's guards, only the latest can still be held.
-    return sites[0] if here.distance(nearest) == sys.maxsize else nearest
+    if here.distance(nearest) != sys.maxsize:
+        return nearest
+    # Without any clue take the oldest: of one lock's guards, only the latest can still be held.
+    return next((site for site in reversed(sites) if site.runner == here.runner), sites[0])

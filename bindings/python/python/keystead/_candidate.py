@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from . import _background, _log, _native
+from ._acquirer import await_guard
 from ._errors import Closed, DeadlineExceeded, Forked, KeysteadError, LockLost, Unavailable
 from ._interruptible import Interruptible
 from ._modes import Blocking, OnLoop, awaited
@@ -178,7 +179,7 @@ class AsyncCandidate(CandidateMethods, OnLoop):
 
         while True:
             with self._round():
-                async with await self._run_for_guard(self._request(), self._elected) as leadership:
+                async with await await_guard(self._request(), self._elected) as leadership:
                     with self._term(leadership):
                         await self._function(leadership)
             # The function may have caught its cancellation.

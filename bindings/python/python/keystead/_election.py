@@ -9,12 +9,13 @@ from types import TracebackType
 from typing import Any, Self
 
 from . import _background, _signal_safe
+from ._acquirer import Acquirer, AsyncAcquirer, BlockingAcquirer
 from ._blocks import Site
 from ._candidate import AsyncCandidate, Candidate
 from ._cleanup import cleanup_on_error, release_in_background
-from ._deadlock import Demand
 from ._errors import Closed
-from ._guard import GuardFactory, _AsyncGuard, _BlockingGuard
+from ._guard import _AsyncGuard, _BlockingGuard
+from ._holding import Demand
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import KeyValue
 from ._pickling import PickledAsCall
@@ -61,7 +62,7 @@ class AsyncLeadership(LeadershipMethods, _AsyncGuard):
         await self._release()
 
 
-class ElectionMethods(GuardFactory, PickledAsCall):
+class ElectionMethods(Acquirer, PickledAsCall):
     """An election by name. Candidates lead in the order in which they campaigned. Candidates of Go's
     `concurrency.Election` with the same name take part in the same election.
     """
@@ -79,7 +80,7 @@ class ElectionMethods(GuardFactory, PickledAsCall):
 
         Raises `LockTimeout` if it was not elected within `timeout` seconds; it is then no longer a candidate.
         """
-        return self._take(functools.partial(self._native.campaign, value), self._demand, timeout)
+        return self._acquire(functools.partial(self._native.campaign, value), self._demand, timeout, Site())
 
     def leader(self) -> Returns[KeyValue | None]:
         """The current leader's `KeyValue`, with the value that it proclaimed last. None if there is no leader."""
@@ -170,7 +171,7 @@ class AsyncLeaderObserver(LeaderObserverMethods, OnLoop):
         self.close()
 
 
-class Election(ElectionMethods, Blocking):
+class Election(ElectionMethods, BlockingAcquirer, Blocking):
     __doc__ = ElectionMethods.__doc__
     _Guard = Leadership
     _Observer = LeaderObserver
@@ -193,7 +194,7 @@ class Election(ElectionMethods, Blocking):
         return self._candidate(Candidate, value, function)
 
 
-class AsyncElection(ElectionMethods, OnLoop):
+class AsyncElection(ElectionMethods, AsyncAcquirer, OnLoop):
     __doc__ = ElectionMethods.__doc__
     _Guard = AsyncLeadership
     _Observer = AsyncLeaderObserver

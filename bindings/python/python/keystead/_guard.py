@@ -3,26 +3,24 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-from . import _background
+from . import _background, _native
 from ._blocks import Site
 from ._cancel_on_loss import CancelledOnLoss, warn_of_abandoned_thread
 from ._cleanup import cleanup_on_error, release_in_background
-from ._deadlock import Holding
-from ._drop_warning import WarnsOnDrop
 from ._errors import KeysteadError, LockLost
-from ._modes import Blocking, OnLoop, Returns, awaited, wait
-from ._native import Compare, Op, PutResult, TxnResult
-from ._truth_warning import WarnsIfOnlyTested
+from ._holding import Demand, Holding
+from ._modes import Blocking, OnLoop, Returns, awaited, complete, wait
+from ._native import Call, Compare, Op, PutResult, TxnResult
 from ._values import Data, Duration, HasLease, State
 
 _T = TypeVar("_T")
 
 
-class GuardMethods(WarnsOnDrop):
+class GuardMethods(Holding):
     """A held lock, permit or leadership.
 
     `put` and `txn` write only if it is still held, which the server checks. Writes to other systems should carry the
@@ -34,12 +32,6 @@ class GuardMethods(WarnsOnDrop):
     """
 
     _callbacks: _LossCallbacks | None = None
-
-    def __init__(self, native: Any, demand: Any, site: Any) -> None:
-        self._native = native
-        self._demand = demand
-        self._holding = Holding(demand, native, site)
-        self._place = site.place
 
     @property
     def fencing_token(self) -> int:
@@ -95,14 +87,13 @@ class GuardMethods(WarnsOnDrop):
         state = "released" if self._native.released else self.state.name
         return f"<{type(self).__name__} of {self.key!r}, fencing token {self.fencing_token}, {state}>"
 
-    def _release_in_background(self):
+    def _release_in_background(self) -> Call | None:
         """Starts the release. Returns the call that waits for it, which fails if the lock had been lost before."""
         self._before_release()
         return self._native.release().detach()
 
     def _before_release(self) -> None:
-        self._place = None
-        self._holding.withdraw()
+        self._withdraw()
         if self._callbacks is not None:
             self._callbacks.before_release()
 
@@ -110,14 +101,7 @@ class GuardMethods(WarnsOnDrop):
         self._callbacks = self._callbacks or _LossCallbacks(self._native)
         return self._callbacks
 
-    def _begin_block(self, site, *, scoped=True):
-        """Notes that the function at `site` must release the lock."""
-        if site is self._holding.site:
-            self._holding.in_block, self._holding.scoped = True, scoped
-        else:
-            self._holding = Holding(self._demand, self._native, site, in_block=True, scoped=scoped)
-
-    def _dropped(self):
+    def _dropped(self) -> str | None:
         return f"the {self._demand.kind} {self._demand.name!r} is released" if self.held else None
 
     def __del__(self) -> None:
@@ -161,16 +145,19 @@ class _BlockingGuard(GuardMethods, Blocking):
 
     @cleanup_on_error(release_in_background)
     def __enter__(self) -> Self:
-        self._begin_block(Site())
+        self._begin_block(Site(), scoped=True)
         return self
 
     @cleanup_on_error(release_in_background)
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        self._end_block(error)
+
+    def _end_block(self, error: BaseException | None) -> None:
         if self._native.released:
             return
-        if kind is None:
+        if error is None:
             # The cleanup releases a lost lock, without waiting for a server that may be out of reach.
             self._native.check()
             self._release()
@@ -181,8 +168,10 @@ class _BlockingGuard(GuardMethods, Blocking):
         except KeysteadError as failed:
             error.add_note(f"the release failed as well: {failed}")
 
-    def _release(self):
-        wait(self._release_in_background())
+    def _release(self) -> None:
+        self._before_release()
+        # If the wait is interrupted, the release continues in the background.
+        wait(self._native.release())
 
 
 class Guard(_BlockingGuard):
@@ -197,11 +186,11 @@ class Guard(_BlockingGuard):
 class _AsyncGuard(GuardMethods, OnLoop):
     _Blocking = Guard
 
-    def __init__(self, native: Any, demand: Any, site: Any) -> None:
-        self._body = None
+    def __init__(self, native: _native.Guard, demand: Demand, site: Site) -> None:
+        self._body: CancelledOnLoss | None = None
         # The task and the threads each write their own field and then read the other. So one of them releases, or both.
         self._given_up = False
-        self._threads = set()
+        self._threads: set[Site] = set()
         super().__init__(native, demand, site)
 
     def on_lost(self, callback: Callable[[str], object]) -> None:
@@ -231,7 +220,7 @@ class _AsyncGuard(GuardMethods, OnLoop):
         site = Site()
         guard = self._Blocking(self._native, self._demand, site)
         guard._place = None
-        guard._begin_block(site)
+        guard._begin_block(site, scoped=True)
         self._threads.add(site)
         try:
             if self._given_up:
@@ -239,15 +228,14 @@ class _AsyncGuard(GuardMethods, OnLoop):
             guard.check()
             return function(guard, *args)
         finally:
-            guard._holding.withdraw()
+            guard._withdraw()
             self._threads.discard(site)
             if self._given_up and not self._threads:
                 self._native.release_in_background()
 
     async def __aenter__(self) -> Self:
         try:
-            self._begin_block(Site())
-            self._body = CancelledOnLoss(self._native, self._is_given_up)
+            self._begin_block(Site(), scoped=True)
         except BaseException:
             self._release_in_background()
             raise
@@ -258,14 +246,22 @@ class _AsyncGuard(GuardMethods, OnLoop):
     def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> Returns[None]:
+        return self._end_block(error)
+
+    def _begin_block(self, site: Site, *, scoped: bool) -> None:
+        super()._begin_block(site, scoped=scoped)
+        if scoped:
+            self._body = CancelledOnLoss(self._native, self._is_given_up)
+
+    def _end_block(self, error: BaseException | None) -> Coroutine[Any, Any, None]:
         given_up = self._is_given_up()
         # The body refers to this guard.
         body, self._body = self._body, None
         cancelled = body is not None and body.end(error)
         if given_up and not cancelled:
             return _released(None)
-        warn_of_abandoned_thread(error, self._demand, self._holding.site.place)
-        if kind is None or cancelled:
+        warn_of_abandoned_thread(error, self._demand, self._site.place)
+        if error is None or cancelled:
             # The cleanup releases a lost lock, without waiting for a server that may be out of reach.
             try:
                 self._native.check()
@@ -273,29 +269,28 @@ class _AsyncGuard(GuardMethods, OnLoop):
                 raise lost from error
         return _released(self._release_in_background(), error)
 
-    def _is_given_up(self):
+    def _is_given_up(self) -> bool:
         return self._given_up or self._native.released
 
-    def _release_in_background(self):
+    def _release_in_background(self) -> Call | None:
         """Returns None if the release is left to a thread."""
         self._given_up = True
         if not self._threads:
             return super()._release_in_background()
-        self._place = None
-        self._holding.withdraw()
+        self._withdraw()
         return None
 
-    def _release(self):
+    def _release(self) -> Coroutine[Any, Any, None]:
         """Starts the release. Returns the coroutine that waits for it."""
         return _released(self._release_in_background())
 
 
 @awaited
-async def _released(release, error=None):
+async def _released(release: Call | None, error: BaseException | None = None) -> None:
     """Waits for a release. The exception of the body, `error`, matters more than its failure."""
     try:
         if release is not None:
-            await OnLoop._run(release)
+            await complete(release)
     except KeysteadError as failed:
         if error is None:
             raise
@@ -309,28 +304,3 @@ class AsyncGuard(_AsyncGuard):
     async def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""
         await self._release()
-
-
-class GuardFactory:
-    """Runs the calls that return a guard, an instance of `_Guard`."""
-
-    def _take(self, request, demand, timeout):
-        """`request` returns the native call for a timeout."""
-        site = Site()
-        return self._acquiring(request, timeout, lambda native: self._Guard(native, demand, site), demand)
-
-    def _take_if_free(self, call, demand):
-        site = Site()
-        return self._run_for_guard(call, lambda native: self._Guard(native, demand, site))
-
-
-class Acquirable(GuardFactory, WarnsIfOnlyTested):
-    """A `GuardFactory` that has no other purpose than to be acquired."""
-
-    def _take(self, request: Any, demand: Any, timeout: Duration | None) -> Any:
-        self._mark_used()
-        return super()._take(request, demand, timeout)
-
-    def _take_if_free(self, call: Any, demand: Any) -> Any:
-        self._mark_used()
-        return super()._take_if_free(call, demand)

@@ -4,6 +4,9 @@ from collections.abc import Callable, Coroutine, Sequence
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
+from . import _native
+from ._blocks import Site
+from ._holding import Demand, Holding
 from ._native import Compare, Op, PutResult, TxnResult
 from ._values import Data, Duration, HasLease, State
 
@@ -18,8 +21,7 @@ class _LossCallbacks:
     def are_due(self) -> bool:
         """Call it once the native `lost` has returned."""
 
-class _BlockingGuard:
-    def __init__(self, native: Any, demand: Any, site: Any) -> None: ...
+class _BlockingGuard(Holding):
     @property
     def fencing_token(self) -> int:
         """A number that is higher for each later holder."""
@@ -68,8 +70,7 @@ class Guard(_BlockingGuard):
     def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""
 
-class _AsyncGuard:
-    def __init__(self, native: Any, demand: Any, site: Any) -> None: ...
+class _AsyncGuard(Holding):
     @property
     def fencing_token(self) -> int:
         """A number that is higher for each later holder."""
@@ -102,6 +103,7 @@ class _AsyncGuard:
         """Runs a transaction of at most 127 operations if the lock is still held, atomically. Otherwise raises
         `LockLost` and runs neither branch.
         """
+    def __init__(self, native: _native.Guard, demand: Demand, site: Site) -> None: ...
     def on_lost(self, callback: Callable[[str], object]) -> None:
         """Calls `callback` with the cause, in a task of its own, if this is lost before it is released. It may be async."""
     async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T:

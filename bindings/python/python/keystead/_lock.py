@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
+from . import _native
 from ._blocks import Site
 from ._cleanup import cleanup_on_error
-from ._deadlock import Demand
 from ._errors import LockTimeout
 from ._guard import AsyncGuard, Guard
-from ._guarded_block import GuardedBlock, GuardedBlockMethods, GuardedBlockOnLoop, acquired
-from ._held_guards import HeldGuards
+from ._guarded_block import GuardedBlock, GuardedBlockOnLoop, Lockable, acquired
+from ._holding import Demand
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._pickling import PickledAsCall
 from ._values import Duration
@@ -19,7 +19,7 @@ from ._values import Duration
 _T = TypeVar("_T")
 
 
-class LockMethods(GuardedBlockMethods, PickledAsCall):
+class LockMethods(Lockable, PickledAsCall):
     """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
     and etcdctl's `lock` of the same name.
 
@@ -33,12 +33,10 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
     not reentrant: without a timeout, asking for it again inside its block raises `Deadlock`.
     """
 
-    def __init__(self, native: Any, client: Any, timeout: Duration | None) -> None:
+    def __init__(self, native: _native.Lock, client: Any, timeout: Duration | None) -> None:
+        super().__init__(native.lock, Demand("lock", client._native.key_space, native.name), timeout)
         self._native = native
         self._client = client
-        self._demand = Demand("lock", client._native.key_space, native.name)
-        self._timeout = timeout
-        self._held_guards = HeldGuards()
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -50,11 +48,13 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
         Raises `LockTimeout` if it was not free within `timeout` seconds; the default is the lock's own timeout, and 0
         does not wait. Cancelling it leaves no key behind.
         """
-        return self._lock(self._timeout if timeout is None else timeout)
+        self._mark_used()
+        return self._acquire(self._request, self._demand, self._timeout if timeout is None else timeout, Site())
 
     def try_lock(self) -> Returns[Guard | None]:
         """Takes the lock if it is free, otherwise returns None. It never joins the lock's queue."""
-        return self._take_if_free(self._native.try_lock(), self._demand)
+        self._mark_used()
+        return self._run_for_guard(self._native.try_lock(), self._demand, Site())
 
     def owned(self) -> bool:
         """Whether the calling thread or task has taken the lock through this object, with `acquire` or in a block, and
@@ -76,7 +76,7 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
         self._mark_used()
         return self._client.range(prefix=self._native.name + b"/", count_only=True)
 
-    def _abandon_release(self, taken):
+    def _abandon_release(self, taken: list[Any]) -> None:
         if guard := self._held_guards.release(taken):
             guard._release_in_background()
 
@@ -89,24 +89,24 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
         """
         return acquired(self._held_guards.release(taken))._release()
 
-    def _lock(self, timeout):
-        return self._take(self._native.lock, self._demand, timeout)
-
-    def _acquire(self, blocking, timeout):
+    def _wait_limit(self, blocking: bool, timeout: Duration | None, site: Site) -> Duration | None:
+        """The timeout that the arguments of `acquire` stand for."""
         if not isinstance(blocking, int):
             raise TypeError(
                 f"blocking must be True or False, not {type(blocking).__name__}; pass a timeout as timeout="
             )
         if blocking and blocking is not True and timeout is None:
-            Site().place.warn(f"acquire({blocking}) means blocking=True; to limit the wait, pass timeout={blocking}")
-        if blocking:
-            return self._lock(None) if timeout == -1 else self.lock(timeout)
-        if timeout not in (None, -1):
-            raise ValueError("a call with blocking=False cannot have a timeout")
-        return self._lock(0)
+            site.place.warn(f"acquire({blocking}) means blocking=True; to limit the wait, pass timeout={blocking}")
+        if not blocking:
+            if timeout not in (None, -1):
+                raise ValueError("a call with blocking=False cannot have a timeout")
+            return 0
+        if timeout == -1:
+            return None
+        return self._timeout if timeout is None else timeout
 
 
-class Lock(LockMethods, Blocking, GuardedBlock):
+class Lock(LockMethods, GuardedBlock, Blocking):
     __doc__ = LockMethods.__doc__
     _Guard = Guard
 
@@ -117,9 +117,10 @@ class Lock(LockMethods, Blocking, GuardedBlock):
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
         respond.
         """
+        self._mark_used()
         site = self._held_guards.attempt()
         try:
-            guard = self._acquire(blocking, timeout)
+            guard: Guard = self._acquire(self._request, self._demand, self._wait_limit(blocking, timeout, site), site)
         except LockTimeout:
             return False
         try:
@@ -135,7 +136,7 @@ class Lock(LockMethods, Blocking, GuardedBlock):
         return self._queue().count > 0
 
 
-class AsyncLock(LockMethods, OnLoop, GuardedBlockOnLoop):
+class AsyncLock(LockMethods, GuardedBlockOnLoop, OnLoop):
     __doc__ = LockMethods.__doc__
     _Guard = AsyncGuard
 
@@ -147,12 +148,15 @@ class AsyncLock(LockMethods, OnLoop, GuardedBlockOnLoop):
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
         respond.
         """
-        return self._acquired(self._held_guards.attempt(), self._acquire(blocking, timeout))
+        self._mark_used()
+        site = self._held_guards.attempt()
+        acquiring = self._acquire(self._request, self._demand, self._wait_limit(blocking, timeout, site), site)
+        return self._keep_guard(site, acquiring)
 
     @awaited
-    async def _acquired(self, site, taking):
+    async def _keep_guard(self, site: Site, acquiring: Awaitable[AsyncGuard]) -> bool:
         try:
-            guard = await taking
+            guard = await acquiring
         except LockTimeout:
             return False
         try:

@@ -3,29 +3,24 @@ with one of them.
 
 `_run` runs a call. `_open` runs a call whose result is a context manager; in asyncio its result can be awaited or
 entered. `_finish` runs a call that releases something: it continues in the background if its caller is interrupted or
-cancelled. `_run_for_guard` runs a call whose result is a guard or None, and releases that if it cannot deliver it.
-`_acquiring` does the same for the call that `request` returns for a timeout. Without a timeout, it first checks that
-the caller does not wait for itself.
+cancelled. `_acquirer.py` runs the calls that return a guard.
 
 A shared method is annotated with the classes for threads, and with `Returns` or `Opens` if it waits. From that,
 `bindings/generate` writes the stubs of both classes.
 """
 
-import contextlib
 import functools
 import inspect
 import sys
 import types
 import weakref
-from collections.abc import Coroutine
-from typing import Generic, NoReturn, TypeVar
+from collections.abc import Callable, Coroutine
+from typing import Any, Generic, NoReturn, TypeVar
 
 from . import _forks, _green, _log, _native, _platform
 from ._cleanup import cleanup_on_error
-from ._deadlock import detect_deadlock, warn_of_blocked_loop
 from ._drop_warning import WarnsOnDrop
-from ._errors import DeadlineExceeded, KeysteadError, LockTimeout
-from ._event_loop import current_loop, running_loop
+from ._event_loop import running_loop
 
 _T = TypeVar("_T")
 
@@ -47,7 +42,7 @@ def _begin() -> None:
         _log.start()
 
 
-def wait(call):
+def wait(call: _native.Call) -> Any:
     """Runs a call and returns its result. Blocks the calling thread, or only the green thread if it is one."""
     _begin()
     return _green.wait(call) if "greenlet" in sys.modules else call.wait()
@@ -64,37 +59,6 @@ class Blocking:
     _open = _run
 
     @staticmethod
-    def _run_for_guard(call, wrap):
-        if (native := wait(call)) is None:
-            return None
-        try:
-            return wrap(native)
-        except BaseException:
-            native.release_in_background()
-            raise
-
-    @classmethod
-    def _acquiring(cls, request, timeout, wrap, demand):
-        if timeout is None and (deadlock := detect_deadlock(demand, blocking=True)):
-            if deadlock.behind_writer:
-                with contextlib.suppress(LockTimeout):
-                    return cls._run_for_guard(request(0), wrap)
-            try:
-                for probe in deadlock.probes():
-                    wait(probe)
-            except KeysteadError:
-                pass
-            else:
-                deadlock.report()
-        if timeout is None and current_loop() is not None:
-            try:
-                return cls._run_for_guard(request(0), wrap)
-            except DeadlineExceeded:
-                pass
-            warn_of_blocked_loop(demand)
-        return cls._run_for_guard(request(timeout), wrap)
-
-    @staticmethod
     def _finish(call):
         return wait(call.detach())
 
@@ -104,26 +68,19 @@ class OnLoop:
 
     @staticmethod
     def _run(call, wrap=None):
-        return Awaited(_complete(call, wrap))
+        return Awaited(complete(call, wrap))
 
     @staticmethod
     def _open(call, wrap):
-        return Opening(_complete(call, wrap))
-
-    @staticmethod
-    def _run_for_guard(call, wrap):
-        return Awaited(_take(call, wrap))
-
-    @staticmethod
-    def _acquiring(request, timeout, wrap, demand):
-        return Opening(_take(request(timeout), wrap, demand if timeout is None else None, request))
+        return Opening(complete(call, wrap))
 
     @staticmethod
     def _finish(call):
         return Awaited(_finish(call))
 
 
-async def _complete(call, wrap=None):
+async def complete(call: _native.Call, wrap: Callable[[Any], Any] | None = None) -> Any:
+    """Runs a call on the running event loop, and returns its result."""
     _begin()
     loop = running_loop()
     queue = _queue(loop)
@@ -141,35 +98,13 @@ async def _complete(call, wrap=None):
     return response if wrap is None else wrap(response)
 
 
-async def _take(call, wrap, demand=None, request=None):
-    # Checked here, because the call may run in another task than the one that created it.
-    if demand is not None and (deadlock := detect_deadlock(demand, blocking=False)):
-        if deadlock.behind_writer:
-            with contextlib.suppress(LockTimeout):
-                return await _take(request(0), wrap)
-        try:
-            for probe in deadlock.probes():
-                await _complete(probe)
-        except KeysteadError:
-            pass
-        else:
-            deadlock.report()
-    if (native := await _complete(call)) is None:
-        return None
-    try:
-        return wrap(native)
-    except BaseException:
-        native.release_in_background()
-        raise
-
-
 async def _finish(call):
     # Inside a cancelled scope of anyio every `await` is cancelled, also that of `__aexit__`.
-    return await _complete(call.detach())
+    return await complete(call.detach())
 
 
 # Python prints it when a call was never awaited.
-_complete.__qualname__ = _take.__qualname__ = _finish.__qualname__ = "keystead call"
+complete.__qualname__ = _finish.__qualname__ = "keystead call"
 
 
 class Awaited(Coroutine):

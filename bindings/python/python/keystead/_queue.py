@@ -7,8 +7,10 @@ import sys
 from typing import Any
 
 from . import _signal_safe
-from ._deadlock import Demand
-from ._guard import AsyncGuard, Guard, GuardFactory
+from ._acquirer import Acquirer, AsyncAcquirer, BlockingAcquirer
+from ._blocks import Site
+from ._guard import AsyncGuard, Guard
+from ._holding import Demand
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
 from ._session import Session, native_session
@@ -66,7 +68,7 @@ class AsyncClaimedItem(ClaimedItemMethods, AsyncGuard):
     _Blocking = ClaimedItem
 
 
-class QueueMethods(GuardFactory, PickledAsCall):
+class QueueMethods(Acquirer, PickledAsCall):
     """A queue by name. Items leave it in the order of their arrival, and each goes to one consumer at a time."""
 
     def __init__(self, native: Any, key_space: Any) -> None:
@@ -105,7 +107,7 @@ class QueueMethods(GuardFactory, PickledAsCall):
         if the cluster did not respond.
         """
         claim = functools.partial(self._native.claim, native_session(session), ttl, max_attempts, dead_letter)
-        return self._take(claim, self._demand, timeout)
+        return self._acquire(claim, self._demand, timeout, Site())
 
     def dequeue(self, timeout: Duration | None = None) -> Returns[bytes]:
         """Removes the first available item and returns it as bytes, and waits if there is none. The item is lost if
@@ -118,11 +120,11 @@ class QueueMethods(GuardFactory, PickledAsCall):
         return self._run(self._native.dequeue(timeout), _signal_safe.first)
 
 
-class Queue(QueueMethods, Blocking):
+class Queue(QueueMethods, BlockingAcquirer, Blocking):
     __doc__ = QueueMethods.__doc__
     _Guard = ClaimedItem
 
 
-class AsyncQueue(QueueMethods, OnLoop):
+class AsyncQueue(QueueMethods, AsyncAcquirer, OnLoop):
     __doc__ = QueueMethods.__doc__
     _Guard = AsyncClaimedItem

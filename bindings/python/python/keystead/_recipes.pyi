@@ -4,6 +4,7 @@ from collections.abc import Callable, Coroutine
 from types import TracebackType
 from typing import Any, TypeVar
 
+from . import _native
 from ._guard import AsyncGuard, Guard
 from ._modes import Opening
 from ._values import Duration
@@ -14,7 +15,7 @@ _AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, An
 class RwLock:
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
     def __reduce__(self) -> tuple[Any, ...]: ...
-    def __init__(self, native: Any, key_space: Any) -> None: ...
+    def __init__(self, native: _native.RwLock, key_space: Any) -> None: ...
     def read(self, timeout: Duration | None = None) -> Guard:
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
@@ -33,7 +34,7 @@ class RwLock:
 class AsyncRwLock:
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
     def __reduce__(self) -> tuple[Any, ...]: ...
-    def __init__(self, native: Any, key_space: Any) -> None: ...
+    def __init__(self, native: _native.RwLock, key_space: Any) -> None: ...
     def read(self, timeout: Duration | None = None) -> Opening[AsyncGuard]:
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
@@ -54,13 +55,15 @@ class Semaphore:
 
     As a context manager or a decorator it holds one permit, as a `Lock` holds its lock. Threads and tasks may share it.
     """
+    def __init__(
+        self, native: _native.Semaphore, key_space: Any, permits: int, timeout: Duration | None = None
+    ) -> None: ...
     def __call__(self, function: _Function) -> _Function: ...
     def __enter__(self) -> Guard: ...
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None: ...
     def __reduce__(self) -> tuple[Any, ...]: ...
-    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Duration | None = None) -> None: ...
     def acquire(self, timeout: Duration | None = None) -> Guard:
         """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; the default
         is the semaphore's own timeout, and 0 does not wait.
@@ -73,13 +76,15 @@ class AsyncSemaphore:
 
     As a context manager or a decorator it holds one permit, as a `Lock` holds its lock. Threads and tasks may share it.
     """
+    def __init__(
+        self, native: _native.Semaphore, key_space: Any, permits: int, timeout: Duration | None = None
+    ) -> None: ...
     def __call__(self, function: _AsyncFunction) -> _AsyncFunction: ...
     async def __aenter__(self) -> AsyncGuard: ...
     def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> Coroutine[Any, Any, None]: ...
     def __reduce__(self) -> tuple[Any, ...]: ...
-    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Duration | None = None) -> None: ...
     def acquire(self, timeout: Duration | None = None) -> Opening[AsyncGuard]:
         """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; the default
         is the semaphore's own timeout, and 0 does not wait.

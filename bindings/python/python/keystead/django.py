@@ -122,7 +122,7 @@ class _Release:
 
     def __init__(self, name: bytes, guard: Guard) -> None:
         self.name, self.guard = name, guard
-        self._on_drop = weakref.finalize(self, guard._release_in_background)  # type: ignore[attr-defined]
+        self._on_drop = weakref.finalize(self, guard._release_in_background)
         self._on_drop.atexit = False
 
     @property
