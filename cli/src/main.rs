@@ -19,6 +19,7 @@ mod go_format;
 mod help;
 mod member_name;
 mod option_order;
+mod other_sites;
 mod output;
 mod pflag;
 mod progress_bar;

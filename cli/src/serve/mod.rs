@@ -11,12 +11,11 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 
-use keystead_client::{ConnectOptions, Credentials, Identity, Tls, split_endpoints};
 use keystead_config::{
-    ConfigError, FlagSet, OTHER_PORTS, ParseError, REPORTED_VERSION, STOP_WITH_STDIN, StandbySource,
+    ConfigError, FlagSet, OTHER_PORTS, ParseError, REPORTED_VERSION, STOP_WITH_STDIN,
 };
 use keystead_logging::LogOptions;
-use keystead_server::tls::{KeyPair, redact};
+use keystead_server::tls::redact;
 use keystead_server::{Config, RunningMember, StartError};
 use keystead_standby::SourceReplicator;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -24,7 +23,7 @@ use signal_hook::iterator::Signals;
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use crate::context::address;
+use crate::other_sites::connect_options;
 use crate::version;
 use banner::Banner;
 
@@ -113,29 +112,6 @@ fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
     }
     container_health::listen(&mut start.config);
     Ok(start)
-}
-
-/// The options of a standby's connection to its source.
-fn connect_options(source: StandbySource) -> ConnectOptions {
-    let StandbySource {
-        endpoints,
-        ca,
-        identity,
-        credentials,
-    } = source;
-    let tls = Tls {
-        ca,
-        identity: identity.map(|KeyPair { certificate, key }| Identity { certificate, key }),
-        ..Tls::default()
-    };
-    // As on the command line, TLS files also encrypt the endpoints that have no scheme.
-    let encrypted = tls != Tls::default();
-    let endpoints = split_endpoints(&endpoints).into_iter();
-    ConnectOptions {
-        tls,
-        credentials: credentials.map(|(user, password)| Credentials::new(user, password)),
-        ..ConnectOptions::new(endpoints.map(|name| address(&name, encrypted)))
-    }
 }
 
 /// Reports why no member was started: in a readable line on a terminal, otherwise in the log.
