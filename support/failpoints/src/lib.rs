@@ -97,6 +97,10 @@ declare! {
     ReuseLostRevisions,
     /// Leases can still be renewed after a recovery or a forced promotion.
     RenewAfterLoss,
+    /// A held standby keeps serving reads and watches.
+    ServeWhileHeld,
+    /// A restored cluster begins at the first Raft term.
+    RestartTerms,
     /// A member obeys a removal by another incarnation of its cluster.
     ObeyAnyRemoval,
     /// A member that was restored alone starts although its configuration lists a cluster.

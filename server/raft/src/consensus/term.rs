@@ -7,10 +7,8 @@ use openraft::raft::VoteRequest;
 use tokio::time::{sleep, timeout};
 
 use super::Consensus;
-use crate::types::type_config::{LogId, Vote};
+use crate::types::type_config::{LogId, NO_MEMBER, Vote};
 
-/// No member has this id.
-const NO_MEMBER: u64 = 0;
 /// How many election timeouts the cluster gets to elect a leader in the new term.
 const ELECTIONS: u32 = 20;
 /// How often to check for that leader.

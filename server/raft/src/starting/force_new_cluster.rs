@@ -21,15 +21,16 @@ use prost::Message as _;
 use tokio::sync::oneshot;
 
 use crate::config::Config;
+use crate::lost_terms::clock_term;
 use crate::member_state::incarnation::random_id;
 use crate::types::encoding::{self, AppliedState, DecodeError};
 use crate::types::member_info::MemberInfo;
 use crate::types::type_config::{Membership, Payload, Vote};
 
 /// Bytes of the log that are in memory at once.
-const READ_BYTES: usize = 4 << 20;
-/// More elections than the lost members can have held without the survivor. Clients such as Patroni
-/// reject responses with a lower term than they have seen.
+pub(super) const READ_BYTES: usize = 4 << 20;
+/// More elections than the lost members can have held without the survivor. It raises the term even
+/// if the [clock](clock_term) is behind.
 const LOST_TERMS: u64 = 100_000;
 
 /// Why the recovery failed. It is safe to repeat.
@@ -94,10 +95,12 @@ pub(crate) async fn force(
         .write(dir)?;
         // The member can serve as soon as it is alone, so a crash must not leave out this entry.
         if let Some(loss) = loss {
-            last = append(wal, recovered, last, LOST_TERMS, member_id, recovery(loss)).await?;
+            let term = clock_term().max(last_term(recovered, last)? + LOST_TERMS);
+            last = append(wal, recovered, last, term, member_id, recovery(loss)).await?;
         }
         if others > 0 {
-            append(wal, recovered, last, 1, member_id, alone(member_id, me)).await?;
+            let term = last_term(recovered, last)? + 1;
+            append(wal, recovered, last, term, member_id, alone(member_id, me)).await?;
             tracing::warn!(
                 others,
                 "forced a new cluster with this member only; never start the other members again"
@@ -109,32 +112,45 @@ pub(crate) async fn force(
     Ok(Marker::Forced.set(dir)?)
 }
 
-/// Appends an entry after the `last` one, this many `terms` later, and returns its id.
+/// Appends an entry after the `last` one, and returns its id. No other member has written in `term`.
 async fn append(
     wal: &Wal,
     recovered: &mut Recovered,
     last: EntryId,
-    terms: u64,
+    term: u64,
     member_id: u64,
     payload: Bytes,
 ) -> Result<EntryId, ForceError> {
-    let vote = recovered
-        .vote
-        .clone()
-        .map(encoding::parse_vote)
-        .transpose()?;
-    // No other member has written in this term.
-    let term = terms + vote.map_or(last.term, |vote| vote.leader_id.term.max(last.term));
-    let vote = encoding::vote(&Vote::new(term, member_id));
-    written(|done| wal.save_vote(vote.clone(), done)).await?;
+    save_vote(wal, recovered, Vote::new(term, member_id)).await?;
     let id = EntryId {
         term,
         leader: last.leader,
         index: last.index + 1,
     };
     written(|done| wal.append(vec![wal::Entry { id, payload }], done)).await?;
-    recovered.vote = Some(vote);
     Ok(id)
+}
+
+/// The highest term in which the member has voted or written.
+fn last_term(recovered: &Recovered, last: EntryId) -> Result<u64, DecodeError> {
+    let vote = recovered
+        .vote
+        .clone()
+        .map(encoding::parse_vote)
+        .transpose()?;
+    Ok(vote.map_or(last.term, |vote| vote.leader_id.term.max(last.term)))
+}
+
+/// Stores a vote before consensus starts.
+pub(super) async fn save_vote(
+    wal: &Wal,
+    recovered: &mut Recovered,
+    vote: Vote,
+) -> Result<(), ForceError> {
+    let vote = encoding::vote(&vote);
+    written(|done| wal.save_vote(vote.clone(), done)).await?;
+    recovered.vote = Some(vote);
+    Ok(())
 }
 
 /// The latest membership: the last one in the log, or else the one in the store.

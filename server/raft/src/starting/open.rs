@@ -22,6 +22,7 @@ use crate::checks::initial::CheckError;
 use crate::config::Config;
 use crate::log_storage;
 use crate::starting::force_new_cluster::{self, ForceError};
+use crate::starting::restored;
 use crate::types::encoding::{AppliedState, DecodeError};
 use crate::types::type_config::LogId;
 
@@ -168,6 +169,11 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
         install_marker.forget();
     }
     check_match(&wal, opened.position, applied_state.as_ref()).map_err(StartError::Mismatch)?;
+    let unvoted = applied_state.as_ref().filter(|_| recovered.vote.is_none());
+    if let Some(vote) = unvoted.and_then(|it| restored::first_vote(it, &opened.store)) {
+        let saved = force_new_cluster::save_vote(&wal, &mut recovered, vote).await;
+        saved.map_err(|error| StartError::Core(error.to_string()))?;
+    }
     if config.force_new_cluster
         && Marker::Forced.is_set(&config.data_dir)?
         && !failpoint!(ForceAgain)

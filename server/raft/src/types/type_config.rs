@@ -16,6 +16,9 @@ use crate::types::member_info::MemberInfo;
 pub(crate) use crate::types::member_info::Membership;
 use crate::types::runtime::CoreRuntime;
 
+/// No member has this id. A vote for it only raises the term.
+pub(crate) const NO_MEMBER: u64 = 0;
+
 /// Keystead's configuration of openraft's types.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TypeConfig;
