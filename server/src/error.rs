@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-use keystead_proto::internal::Role;
 use keystead_state::Refusal;
 use keystead_state::nesting::Undecodable;
 pub use tonic::Code;
@@ -17,7 +16,7 @@ pub struct GrpcStatus {
     pub message: Cow<'static, str>,
     /// The cluster's role, if that is why the call is refused. It travels in a trailer, because the
     /// text must be etcd's.
-    pub role: Option<Role>,
+    pub role: Option<&'static str>,
 }
 
 impl GrpcStatus {
@@ -257,7 +256,15 @@ impl From<Refusal> for GrpcStatus {
             ),
             // After exactly this error, etcd's clients repeat even a write at their next endpoint.
             Refusal::NotPrimary(role) => Self {
-                role: Some(role),
+                role: Some(role.as_str_name()),
+                ..Refusal::LearnerUnsupported.into()
+            },
+            Refusal::Detached => Self {
+                role: Some("DETACHED"),
+                ..Refusal::NoLeader.into()
+            },
+            Refusal::Held => Self {
+                role: Some("HELD"),
                 ..Refusal::LearnerUnsupported.into()
             },
             Refusal::HasOwnData

@@ -7,6 +7,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_proto::internal::Promotion;
 
+/// A standby with this lag has lost its source. It exceeds an election and a restart there.
+pub const DETACHED_AFTER: Duration = Duration::from_secs(30);
+
 /// Replicates from a source, running alongside a member. Each call must enforce its own timeout,
 /// because a promotion continues after its client disconnects. Its error is the cause, for the
 /// operator.

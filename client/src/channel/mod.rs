@@ -65,7 +65,7 @@ use endpoint::address::Address;
 pub use endpoint::srv;
 pub(crate) use grpc::failure::Failure;
 use grpc::frame;
-pub(crate) use grpc::frame::DEMOTED;
+pub(crate) use grpc::frame::OUTDATED;
 pub(crate) use grpc::rpc::{self, Effect, Rpc};
 pub(crate) use policy::timing::SESSION_RETRY_DELAY;
 pub(crate) use policy::{Hedge, Need};

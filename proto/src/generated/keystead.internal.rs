@@ -283,6 +283,16 @@ pub struct HistoryLoss {
     #[prost(bool, tag = "3")]
     pub keep_leases: bool,
 }
+/// What a standby must remember about its source, and neither Follow nor Copy can carry.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceFacts {
+    /// Leases that the source no longer renews, because it has lost writes.
+    #[prost(int64, repeated, tag = "1")]
+    pub ending_leases: ::prost::alloc::vec::Vec<i64>,
+    /// A revision that the source has reached, although this standby cannot follow it there. 0 for none.
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+}
 /// What a cluster stores about its timeline and about changes of its role.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Lineage {
@@ -452,6 +462,8 @@ pub enum LaterRecordKind {
     Unspecified = 0,
     /// HistoryLoss. `keystead recover` appends it to the log of the surviving member.
     Recovery = 38,
+    /// SourceFacts, below
+    SourceFacts = 39,
 }
 impl LaterRecordKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -462,6 +474,7 @@ impl LaterRecordKind {
         match self {
             Self::Unspecified => "LATER_RECORD_KIND_UNSPECIFIED",
             Self::Recovery => "RECOVERY",
+            Self::SourceFacts => "SOURCE_FACTS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -469,6 +482,7 @@ impl LaterRecordKind {
         match value {
             "LATER_RECORD_KIND_UNSPECIFIED" => Some(Self::Unspecified),
             "RECOVERY" => Some(Self::Recovery),
+            "SOURCE_FACTS" => Some(Self::SourceFacts),
             _ => None,
         }
     }

@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use keystead_proto::internal::Role;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::member::local_member::LocalMember;
 use crate::member::serving::State;
 use crate::net::Reception;
+use crate::replicator::DETACHED_AFTER;
 
 /// A member is leaderless after this many election timeouts without a leader, as in etcd.
 const LEADERLESS_ELECTIONS: u32 = 3;
@@ -47,7 +49,7 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
     let (mut states, mut missed) = (member.states(), 0_u32);
     let (mut pause, mut last_round) = (FIRST_PAUSE, Instant::now());
     let mut away_since: Option<Instant> = None;
-    let mut logged = None;
+    let (mut logged, mut had_source) = (None, Instant::now());
     loop {
         let is_new = std::mem::replace(&mut states, member.states()) != states;
         let away = away_since.map_or(Duration::ZERO, |it| it.elapsed());
@@ -79,8 +81,32 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
                 let has_leader = member.consensus.status().leader != 0;
                 missed = if has_leader { 0 } else { missed.saturating_add(1) };
                 member.misses_leader.store(missed >= LEADERLESS_ELECTIONS, Ordering::Relaxed);
+                check_source(&member, &mut had_source);
             }
         }
+    }
+}
+
+/// Updates [`LocalMember::misses_source`]. While the lag is unknown, it counts from the last time at
+/// which the member `had_source`, or was not meant to follow one.
+fn check_source(member: &LocalMember, had_source: &mut Instant) {
+    let now = Instant::now();
+    let lag = match member.role() {
+        Role::Standby if !member.is_held() => member.role_status().report.lag,
+        _ => Some(Duration::ZERO),
+    };
+    if let Some(level) = lag.and_then(|lag| now.checked_sub(lag)) {
+        *had_source = level.max(*had_source);
+    }
+
+    let misses = now - *had_source >= DETACHED_AFTER;
+    let is_changed = |it: &mut bool| std::mem::replace(it, misses) != misses;
+    match (member.misses_source.send_if_modified(is_changed), misses) {
+        (true, true) => tracing::warn!(
+            "the standby has lost its source, so it ends the watches that require a leader"
+        ),
+        (true, false) => tracing::info!("no longer ending the watches that require a leader"),
+        (false, _) => {}
     }
 }
 
@@ -91,8 +117,9 @@ fn log_change(member: &LocalMember, logged: &mut Option<(&'static str, Reception
             State::Withdrawn(condition) | State::Evicting(condition) => condition.name(),
             State::Leaderless => "no leader",
             State::Demoted => "demoted",
+            State::Held => "held",
             State::Standby | State::Loading { .. } => "standby",
-            State::Starting | State::Stale(_) => return None,
+            State::Starting | State::Stale(_) | State::Detached => return None,
         };
         Some((reason, state.reception(member.config.prefer_failover)))
     });

@@ -114,6 +114,7 @@ fn waits(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> bo
             !library.is_go() && (is_watch || !metadata.through_gateway)
         }
         State::Leaderless => is_watch || library != Library::Clientv3,
+        State::Detached => true,
         State::Withdrawn(_) | State::Stale(_) => {
             !matches!(library, Library::Clientv3 | Library::Keystead)
         }
@@ -126,7 +127,7 @@ fn waits(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> bo
 fn refusal(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> Refused {
     let unavailable = |text: String| GrpcStatus::new(Code::Unavailable, text);
     let is_stream = matches!(needs, Needs::Events | Needs::Leases);
-    if let Some(refusal) = state.role().map(Refusal::NotPrimary) {
+    if let Some(refusal) = state.role_refusal() {
         let sends_away = state.reception(config.prefer_failover) != Reception::Open;
         return match is_stream || metadata.through_gateway && sends_away {
             true => GrpcStatus::reopen(refusal).into(),
@@ -145,6 +146,7 @@ fn refusal(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> 
             return unavailable(format!("{} ({learner})", condition.withdrawal())).into();
         }
         State::Leaderless if !is_go || metadata.require_leader => return Refusal::NoLeader.into(),
+        State::Detached => return Refusal::Detached.into(),
         State::Evicting(_) => Duration::ZERO,
         State::Starting => GO_PAUSE,
         _ if config.prefer_failover || state.serves(needs) == Verdict::No => GO_PAUSE,

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_state::Refusal;
 use tokio::time::Instant;
 
 use super::go_turns::GoTurns;
@@ -94,7 +93,10 @@ impl Refusals {
 
     fn delay_keepalives(&self, metadata: &Metadata, status: &GrpcStatus) -> Option<Duration> {
         match status.role {
-            Some(role) => report_refused(&self.lessor, metadata, &Refusal::NotPrimary(role)),
+            Some(role) => {
+                let cause = format_args!("the cluster is not a primary; its role is {role}");
+                report_refused(&self.lessor, metadata, &cause);
+            }
             None => report_refused(&self.lessor, metadata, &status.message),
         }
         let mut turns = self.go_turns.borrow_mut();

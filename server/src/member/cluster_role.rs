@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use super::local_member::LocalMember;
 use super::serving::{Needs, State, Verdict};
+use crate::auth::Caller;
 
 impl LocalMember {
     /// The cluster's role. A member that waits for the first data of its source counts as loading.
@@ -31,14 +32,36 @@ impl LocalMember {
     /// Refuses a call that the cluster does not serve in its role.
     ///
     /// # Errors
-    /// [`Refusal::NotPrimary`].
+    /// [`Refusal::NotPrimary`] and [`Refusal::Held`].
     pub(crate) fn require_role(&self, needs: Needs) -> Result<(), Refusal> {
         let refusing = self
             .role_state()
             .filter(|it| it.serves(needs) == Verdict::No);
-        refusing
-            .and_then(State::role)
-            .map_or(Ok(()), |role| Err(Refusal::NotPrimary(role)))
+        refusing.and_then(State::role_refusal).map_or(Ok(()), Err)
+    }
+
+    /// Lets only an operator read the keys of a held standby. Without authentication, an operator
+    /// is a caller that `accepts_any_role`.
+    ///
+    /// # Errors
+    /// [`Refusal::Held`].
+    pub(crate) fn require_operator_if_held(
+        &self,
+        caller: &Caller,
+        accepts_any_role: bool,
+    ) -> Result<(), Refusal> {
+        let is_operator = || match caller {
+            Caller::AuthDisabled => accepts_any_role,
+            _ => self.reader.auth().permit_admin(caller.view().user).is_ok(),
+        };
+        match self.is_held() && !is_operator() {
+            true => Err(Refusal::Held),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.role_state() == Some(State::Held)
     }
 
     /// The read barrier for clients' data. A demotion that got a response before the call is
@@ -84,7 +107,7 @@ pub(crate) fn client_urls(reader: &Reader) -> Vec<String> {
 }
 
 /// A record that the member makes in its own name.
-pub(crate) fn own_record(kind: RecordKind, message: &impl Message) -> Record {
+pub(crate) fn own_record(kind: impl Into<i32>, message: &impl Message) -> Record {
     Record {
         kind: kind.into(),
         payload: message.encode_to_vec().into(),
@@ -117,7 +140,7 @@ impl RoleMonitor {
     /// Fails if the call must end. It does so before any later log entry is applied.
     ///
     /// # Errors
-    /// [`Refusal::NotPrimary`].
+    /// [`Refusal::NotPrimary`] and [`Refusal::Held`].
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         match self.interruptions.has_changed() {
             Ok(true) => Err(self.refusal()),
@@ -137,10 +160,8 @@ impl RoleMonitor {
     }
 
     fn refusal(&self) -> Refusal {
-        Refusal::NotPrimary(match self.member.role() {
-            // It was promoted again since the interruption.
-            Role::Primary => Role::Demoted,
-            role => role,
-        })
+        let refusal = self.member.role_state().and_then(State::role_refusal);
+        // Without one, it was promoted again since the interruption.
+        refusal.unwrap_or(Refusal::NotPrimary(Role::Demoted))
     }
 }

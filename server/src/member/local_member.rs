@@ -90,6 +90,9 @@ pub struct LocalMember {
     pub(crate) was_removed: watch::Receiver<bool>,
     /// Whether the leader has been missing for several election timeouts, as of the last check.
     pub(crate) misses_leader: AtomicBool,
+    /// Whether a standby has [lost its source](crate::replicator::DETACHED_AFTER), as of the last
+    /// check.
+    pub(crate) misses_source: watch::Sender<bool>,
     /// Whether the client port admits, holds or closes connections.
     pub(crate) reception: watch::Sender<Reception>,
     /// Becomes true when the member begins to stop. Streams end then.

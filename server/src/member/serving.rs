@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use keystead_proto::internal::Role;
 use keystead_raft::{Condition, Withdrawal};
+use keystead_state::Refusal;
 
 use super::local_member::LocalMember;
 use crate::net::Reception;
@@ -20,6 +21,8 @@ pub(crate) enum State {
     Loading {
         is_whole: bool,
     },
+    /// A standby whose source has abandoned its history. Only an operator may read that.
+    Held,
     Demoted,
     /// It redirects to a healthier majority the clients that this cannot harm.
     Withdrawn(Condition),
@@ -31,6 +34,9 @@ pub(crate) enum State {
     Starting,
     /// It has had no leader for some time. It cannot know whether the others have one.
     Leaderless,
+    /// A standby that has not been level with its source for some time. It cannot know whether it
+    /// is the last site.
+    Detached,
 }
 
 /// What a call needs. These are the columns of the table, in order.
@@ -75,12 +81,13 @@ impl State {
     #[rustfmt::skip]
     pub(crate) fn serves(self, needs: Needs) -> Verdict {
         use Condition::{Damaged, Full};
-        use State::{Demoted, Evicting, Leaderless, Loading, Stale, Standby, Starting, Withdrawn};
+        use State::{Demoted, Detached, Evicting, Held, Leaderless, Loading, Stale, Standby, Starting, Withdrawn};
         use Verdict::{Current, Grpc, Later, No, Yes};
         let row = match self {
             //                         Nothing Member Clients Log    Cluster Whole  Data   Events Leases Primary
             Standby =>                    [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Yes,   No,    No],
             Loading { is_whole: true } => [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   No,    No,    No,    No],
+            Held =>                       [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   No,    No,    No,    No],
             Loading { .. } | Demoted =>   [Yes, Yes,   Yes,   Yes,     Yes,   No,    No,    No,    No,    No],
             Withdrawn(_) =>               [Yes, Yes,   Yes,   Current, Yes,   Yes,   Yes,   Later, Yes,   Later],
             Evicting(Full | Damaged) =>   [Yes, Yes,   Yes,   Current, No,    No,    No,    No,    Grpc,  No],
@@ -90,21 +97,24 @@ impl State {
             Stale(_) =>                   [Yes, Yes,   No,    Later,   No,    Later, Later, Later, Yes,   Later],
             Starting =>                   [Yes, Later, Later, Later,   Later, Later, Later, Later, Later, Later],
             Leaderless =>                 [Yes, Yes,   Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
+            Detached =>                   [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Later, No,    No],
         };
         row[needs as usize]
     }
 
-    /// The cluster's role, if that is what this state is about.
-    pub(crate) fn role(self) -> Option<Role> {
+    /// The error for a call that this state refuses, if it is about the cluster's role.
+    pub(crate) fn role_refusal(self) -> Option<Refusal> {
         match self {
-            Self::Standby => Some(Role::Standby),
-            Self::Loading { .. } => Some(Role::Loading),
-            Self::Demoted => Some(Role::Demoted),
+            Self::Standby => Some(Refusal::NotPrimary(Role::Standby)),
+            Self::Loading { .. } => Some(Refusal::NotPrimary(Role::Loading)),
+            Self::Held => Some(Refusal::Held),
+            Self::Demoted => Some(Refusal::NotPrimary(Role::Demoted)),
             Self::Withdrawn(_)
             | Self::Evicting(_)
             | Self::Stale(_)
             | Self::Starting
-            | Self::Leaderless => None,
+            | Self::Leaderless
+            | Self::Detached => None,
         }
     }
 
@@ -114,28 +124,31 @@ impl State {
         match self {
             Self::Withdrawn(_) => Reception::Redirect,
             Self::Evicting(_) => Reception::Evict,
-            Self::Demoted => Reception::Close,
+            Self::Held | Self::Demoted => Reception::Close,
             Self::Starting => Reception::Hold,
             // The member also withdraws if its clients have a better place.
             Self::Stale(_) => Reception::Open,
             _ if prefers_failover => Reception::Hold,
             Self::Leaderless => Reception::Redirect,
-            Self::Standby | Self::Loading { .. } => Reception::Open,
+            Self::Standby | Self::Loading { .. } | Self::Detached => Reception::Open,
         }
     }
 }
 
 impl LocalMember {
     /// The states that apply, in the order in which they refuse. Reads only atomics if none does.
-    pub(crate) fn states(&self) -> [Option<State>; 5] {
+    pub(crate) fn states(&self) -> [Option<State>; 6] {
+        let role_state = self.role_state();
+        let is_detached = role_state == Some(State::Standby) && *self.misses_source.borrow();
         [
-            self.role_state(),
+            role_state,
             self.consensus
                 .withdrawn()
                 .map(|it| self.withdrawn_state(it)),
             self.consensus.stale().map(State::Stale),
             (!self.is_auth_confirmed()).then_some(State::Starting),
             self.is_leaderless().then_some(State::Leaderless),
+            is_detached.then_some(State::Detached),
         ]
     }
 
@@ -155,6 +168,11 @@ impl LocalMember {
     pub(super) fn role_state(&self) -> Option<State> {
         match self.role() {
             Role::Primary => None,
+            Role::Standby | Role::Loading
+                if self.reader.lineage().is_held() && !failpoint!(ServeWhileHeld) =>
+            {
+                Some(State::Held)
+            }
             Role::Standby => Some(State::Standby),
             Role::Loading => Some(State::Loading {
                 is_whole: self.reader.whole_revision().is_some(),

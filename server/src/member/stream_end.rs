@@ -36,7 +36,15 @@ impl LocalMember {
             status = self.stream_end(metadata) => status,
             status = self.sent_away(metadata, || self.is_leaderless()), if needs_leader => status,
             refusal = self.behind(metadata) => refusal.into(),
+            () = self.detached(), if metadata.require_leader => Refusal::Detached.into(),
         }
+    }
+
+    async fn detached(&self) {
+        let mut misses_source = self.misses_source.subscribe();
+        while !self.states().contains(&Some(State::Detached))
+            && misses_source.changed().await.is_ok()
+        {}
     }
 
     /// Returns at the first round of GOAWAY in which the member has no leader or has withdrawn, and

@@ -98,6 +98,7 @@ impl Auth {
             ..
         } = &*self.member;
         consensus.read_barrier().await?;
+        self.member.require_users_of_source(metadata)?;
         loop {
             let users = reader.auth();
             let failed = |cause| audit::failed_login(metadata, &request.name, cause);

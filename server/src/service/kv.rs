@@ -216,12 +216,23 @@ impl Kv {
     }
 
     fn respond_to_range(&self, request: RangeRequest, metadata: Metadata, responder: Responder) {
+        let (accepts_any_role, through_gateway) =
+            (metadata.accepts_any_role, metadata.through_gateway);
         identify(
             self,
             &self.member,
             metadata,
             responder,
             move |kv, caller, responder| {
+                if let Err(refusal) = kv
+                    .member
+                    .require_operator_if_held(&caller, accepts_any_role)
+                {
+                    return responder.refuse(&match through_gateway {
+                        true => GrpcStatus::reopen(refusal),
+                        false => refusal.into(),
+                    });
+                }
                 range_response::respond(&kv.member, &kv.store_reads, request, caller, responder);
             },
         );

@@ -8,6 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::{Query, Read, Row};
 use keystead_proto::etcdserverpb::range_request::SortTarget;
 use keystead_proto::etcdserverpb::{RangeRequest, ResponseHeader};
+use keystead_proto::internal::Role;
 use keystead_state::{RangeResult, Refusal, ResponseBudget, range};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
@@ -160,7 +161,10 @@ fn read(
         *response_budget = unspent;
     }
     let response = range::within(store, request, response_budget)?;
-    member.require_role(Needs::Data)?;
+    // A load may have begun during the read. A held standby loads nothing.
+    if !member.is_held() || member.role() == Role::Loading {
+        member.require_role(Needs::Data)?;
+    }
     Ok(response)
 }
 

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use keystead_proto::internal::Copy as CopyRecord;
+use keystead_proto::internal::{Copy as CopyRecord, SourceFacts};
 use keystead_state::Reader;
 use keystead_state::load::{Comparison, Copies, LoadError, SourceRow};
 use tokio::sync::mpsc;
@@ -63,6 +63,11 @@ impl Difference {
     /// See [`Copies::skips_revisions`].
     pub(crate) fn skips_revisions(&self) -> bool {
         self.copies.skips_revisions()
+    }
+
+    /// See [`Copies::facts`].
+    pub(crate) fn facts(&mut self) -> Vec<SourceFacts> {
+        self.copies.facts()
     }
 
     /// Whether the file has the times and authors of its revisions.

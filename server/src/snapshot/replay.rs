@@ -245,7 +245,9 @@ impl Replay {
     /// [`ReplayError::Io`].
     pub fn contents(&mut self) -> Result<Contents, ReplayError> {
         self.flusher.flush(self.position)?;
-        let tables = file_tables(&self.store.export()?)?;
+        let mut tables = file_tables(&self.store.export()?)?;
+        // Snapshots of earlier releases lack these marks, and one chain may have both kinds.
+        tables.ending_leases.clear();
         // For the revision of a compaction, a store may respond with the hash from before it.
         let is_newest = self.store.current() == self.revision;
         let revision = if is_newest { 0 } else { self.revision };

@@ -22,6 +22,7 @@ use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row, Stamp, TableEntry};
 use keystead_proto::etcdserverpb::Member;
 use keystead_raft::first_applied_state;
+use keystead_state::SnapshotTables;
 use keystead_state::timeline::is_fence;
 use keystead_storage::data_dir::{DataDir, DataDirError, Incarnation, RestoredDir, has_set_aside};
 use sha2::{Digest as _, Sha256};
@@ -213,7 +214,10 @@ pub(super) fn build(
     let (last, rows_crc) = copy_rows(&source.buckets, replaced, &mut store, compacted, &what.file)?;
     let mut cut = cut(&facts, last, &founding);
     let parent = facts.origin.as_ref().map(|it| (&it.timeline, it.revision));
-    let further = facts.tables.restore_entries(what.keep_leases, parent);
+    let further = SnapshotTables::restore_entries(parent);
+    if !what.keep_leases {
+        facts.tables.end_leases();
+    }
     let in_backup = facts.origin.as_ref().map_or(0, |it| it.highest_revision);
     let highest_revision = cut.revision.max(in_backup);
     let bump = match what.bump {

@@ -33,15 +33,15 @@ use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    Author, Copy as CopyRecord, Cursor, Follow, Promotion, Record, RecordKind, Role, RoleStep,
-    Stage, Timeline,
+    Author, Copy as CopyRecord, Cursor, Follow, LaterRecordKind, Promotion, Record, RecordKind,
+    Role, RoleStep, SourceFacts, Stage, Timeline,
 };
 use keystead_proto::replication::Batch;
 use keystead_raft::Urgency;
 use keystead_state::{Format, Lineage, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
-pub use crate::replicator::{OtherPrimary, Replicator, Report, Switchover};
+pub use crate::replicator::{DETACHED_AFTER, OtherPrimary, Replicator, Report, Switchover};
 pub use error::StandbyError;
 pub use history::Page;
 
@@ -228,7 +228,7 @@ impl Standby {
         let failed = |error| StandbyError::of_load(error, file);
         let (path, reader) = (file.to_owned(), self.reader.clone());
         let compared = spawn_low_priority(move || Difference::of(&path, reader));
-        let difference = compared
+        let mut difference = compared
             .await
             .map_err(|_| Refusal::Stopped)?
             .map_err(failed)?;
@@ -256,6 +256,7 @@ impl Standby {
             digest: RandomState::new().hash_one(term),
             ..Cursor::default()
         };
+        let facts = difference.facts();
         let (sender, mut copies) = mpsc::channel(QUEUED_COPIES);
         let reading = spawn_low_priority(move || difference.send(&sender));
         while let Some(mut copy) = copies.recv().await {
@@ -272,6 +273,9 @@ impl Standby {
             .await
             .map_err(|_| Refusal::Stopped)?
             .map_err(failed)?;
+        for facts in &facts {
+            remember(&member, term, facts).await?;
+        }
         last.tables = tables;
         advance(&mut follow, &last, cursor);
         follow.loading = false;
@@ -307,6 +311,20 @@ impl Standby {
     /// [`StandbyError::Refused`] and [`StandbyError::Moved`]: it may not be stored.
     pub async fn hold(&self, reason: String) -> Result<(), StandbyError> {
         Ok(self.member()?.step(Step::Hold(reason)).await?)
+    }
+
+    /// Stores a revision of the source that this standby will not reach, so that a forced promotion
+    /// continues above it. Does nothing while a member is too old for that.
+    ///
+    /// # Errors
+    /// As [`hold`](Self::hold).
+    pub async fn remember_source_revision(&self, revision: i64) -> Result<(), StandbyError> {
+        let member = self.member()?;
+        let facts = SourceFacts {
+            revision,
+            ..SourceFacts::default()
+        };
+        Ok(remember(&member, member.consensus.status().term, &facts).await?)
     }
 
     /// Stores that a promotion never finishes.
@@ -384,6 +402,11 @@ async fn record_authors(member: &LocalMember, term: u64) -> Result<(), Refusal> 
         return Ok(());
     }
     propose_if_understood(member, term, own_record(RecordKind::RecordAuthors, &())).await
+}
+
+async fn remember(member: &LocalMember, term: u64, facts: &SourceFacts) -> Result<(), Refusal> {
+    let record = own_record(LaterRecordKind::SourceFacts, facts);
+    propose_if_understood(member, term, record).await
 }
 
 async fn step_if_understood(member: &LocalMember, term: u64, step: Step) -> Result<(), Refusal> {

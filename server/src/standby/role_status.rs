@@ -37,7 +37,7 @@ impl LocalMember {
                  standby demote` here, or stop that cluster and use `keystead standby resume` here",
                 successor.client_urls.join(",")
             )),
-            _ if !lineage.hold.is_empty() => Some(format!(
+            _ if lineage.is_held() => Some(format!(
                 "{}; this cluster keeps its data and has stopped replicating. Serve the data with `keystead standby \
                  promote --force`, or save a snapshot and then use `keystead standby resume` or start with empty data \
                  directories",

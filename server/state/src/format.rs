@@ -32,8 +32,10 @@ impl Format {
     pub const AUTHORS: Self = Self(5);
     /// Adds the record `Recovery`.
     const RECOVERIES: Self = Self(6);
+    /// Adds the record `SourceFacts`.
+    const SOURCE_FACTS: Self = Self(7);
     /// The newest format that this release understands.
-    pub const NEWEST: Self = Self::RECOVERIES;
+    pub const NEWEST: Self = Self::SOURCE_FACTS;
 
     /// The format with this number. An absent number, which reads as 0, stands for the first
     /// format.
@@ -64,6 +66,7 @@ impl Format {
             RecordKind::Timeline | RecordKind::RoleStep => Self::TIMELINES,
             RecordKind::RecordAuthors => Self::AUTHORS,
             _ if record.kind == LaterRecordKind::Recovery as i32 => Self::RECOVERIES,
+            _ if record.kind == LaterRecordKind::SourceFacts as i32 => Self::SOURCE_FACTS,
             _ => Self::FIRST,
         }
     }
@@ -73,6 +76,7 @@ impl Format {
     /// and exits until it is upgraded.
     pub fn may_pass_absent_members(record: &Record) -> bool {
         matches!(record.kind(), RecordKind::RoleChange | RecordKind::RoleStep)
+            || record.kind == LaterRecordKind::SourceFacts as i32
     }
 }
 
@@ -111,6 +115,7 @@ mod tests {
             (RecordKind::RoleStep.into(), 4, true),
             (RecordKind::RecordAuthors.into(), 5, false),
             (LaterRecordKind::Recovery.into(), 6, false),
+            (LaterRecordKind::SourceFacts.into(), 7, true),
         ] {
             let mut record = Record {
                 kind,

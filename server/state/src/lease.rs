@@ -372,11 +372,14 @@ pub(crate) fn remove_unused(
     }
 }
 
-/// Marks all leases as ending. They keep their keys until they expire or are revoked.
-pub(crate) fn end_all(writer: &mut Writer, lease_table: &LeaseTable) {
-    for (id, lease) in lease_table.leases.write().iter_mut() {
-        lease.is_ending = true;
-        writer.set(ENDING_LEASE, &id.to_be_bytes(), Some(ENDING));
+/// Marks leases as ending. They keep their keys until they expire or are revoked. Unknown ids are
+/// skipped.
+pub(crate) fn end(writer: &mut Writer, lease_table: &LeaseTable, ids: impl Iterator<Item = i64>) {
+    for id in ids {
+        if let Some(lease) = lease_table.leases.write().get_mut(&id) {
+            lease.is_ending = true;
+            writer.set(ENDING_LEASE, &id.to_be_bytes(), Some(ENDING));
+        }
     }
 }
 

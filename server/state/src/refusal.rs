@@ -150,6 +150,12 @@ pub enum Refusal {
     /// Only a primary serves the request, and the cluster has this role. Try the other cluster.
     #[error("the cluster is not a primary; its role is {}", .0.as_str_name())]
     NotPrimary(Role),
+    /// The standby has a history that its source has abandoned. Try the other cluster.
+    #[error("the standby is held, because its source has lost data")]
+    Held,
+    /// The standby has lost its source, and the call requires a leader. Try the other cluster.
+    #[error("the standby has lost its source")]
+    Detached,
     /// A primary with data of its own never follows a source.
     #[error("the cluster is a primary with data of its own, so it follows no source")]
     HasOwnData,

@@ -13,7 +13,7 @@ use prost::Message;
 use crate::auth::AuthEntry;
 use crate::standby::lineage::{self, Lineage};
 use crate::standby::timeline;
-use crate::table::{ALARM, AUTH, LEASE, LINEAGE, MEMBER, MalformedEntry, ROLE, USER};
+use crate::table::{ALARM, AUTH, ENDING_LEASE, LEASE, LINEAGE, MEMBER, MalformedEntry, ROLE, USER};
 use crate::{Format, LeaseInfo, alarm, auth, lease, member};
 
 /// The contents of the small tables.
@@ -21,6 +21,8 @@ use crate::{Format, LeaseInfo, alarm, auth, lease, member};
 pub struct SnapshotTables {
     /// The leases, by id.
     pub leases: Vec<(i64, LeaseInfo)>,
+    /// The ids of the leases that cannot be renewed.
+    pub ending_leases: Vec<i64>,
     /// The raised alarms.
     pub alarms: Vec<AlarmMember>,
     /// The members.
@@ -43,6 +45,7 @@ impl SnapshotTables {
     pub fn read(entries: &[TableEntry]) -> Result<Self, MalformedEntry> {
         let mut facts = Self {
             leases: Vec::new(),
+            ending_leases: Vec::new(),
             alarms: Vec::new(),
             members: Vec::new(),
             users: Vec::new(),
@@ -54,6 +57,10 @@ impl SnapshotTables {
             let malformed = || MalformedEntry::new(*table, key);
             match *table {
                 LEASE => facts.leases.push(lease::decode_entry(key, value)?),
+                ENDING_LEASE => {
+                    let id = key[..].try_into().map_err(|_| malformed())?;
+                    facts.ending_leases.push(i64::from_be_bytes(id));
+                }
                 ALARM => {
                     let (member_id, alarm) = alarm::decode_key(key).ok_or_else(malformed)?;
                     facts.alarms.push(AlarmMember { member_id, alarm });
@@ -105,20 +112,20 @@ impl SnapshotTables {
             .chain(members)
             .chain(users)
             .chain(roles);
-        entries.chain(auth).map(entry).collect()
+        let ending = self.ending_leases.iter().copied().map(lease::encode_ending);
+        entries.chain(auth).chain(ending).map(entry).collect()
     }
 
-    /// Encodes the further entries of a restored store: its leases are ending unless it may
-    /// `keep_leases`, and its timeline leaves `parent` after the given revision. The members must
-    /// be equal, so the timeline gets its id later. No older release has run the new cluster, so it
-    /// stores authors from the start.
-    pub fn restore_entries(
-        &self,
-        keep_leases: bool,
-        parent: Option<(&Timeline, i64)>,
-    ) -> Vec<TableEntry> {
-        let ending = self.leases.iter().filter(|_| !keep_leases);
-        let mut entries = Vec::from_iter(ending.map(|(id, _)| lease::encode_ending(*id)));
+    /// Marks all leases as ending.
+    pub fn end_leases(&mut self) {
+        self.ending_leases = self.leases.iter().map(|(id, _)| *id).collect();
+    }
+
+    /// Encodes the further entries of a restored store: its timeline leaves `parent` after the given
+    /// revision. The members must be equal, so the timeline gets its id later. No older release has
+    /// run the new cluster, so it stores authors from the start.
+    pub fn restore_entries(parent: Option<(&Timeline, i64)>) -> Vec<TableEntry> {
+        let mut entries = Vec::new();
         if let Some((parent, revision)) = parent {
             let lineage = Lineage {
                 timeline: Some(timeline::branch(Some(parent), 0, revision)),
@@ -159,6 +166,7 @@ mod tests {
                     },
                 ),
             ],
+            ending_leases: vec![-8],
             alarms: vec![AlarmMember {
                 member_id: 5,
                 alarm: AlarmType::Nospace.into(),

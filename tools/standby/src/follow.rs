@@ -74,6 +74,10 @@ impl<'a> Leader<'a> {
     /// Records the source's data loss in the log, because a later compaction at the source could
     /// hide it. Nothing is applied meanwhile.
     async fn hold(&self, loss: &Problem) {
+        // If this fails, the monitor makes up for it.
+        if let Ok(status) = self.member.check_source().await {
+            self.member.remember_revision(status.revision).await;
+        }
         while self.member.standby.hold(loss.to_string()).await.is_err() {
             sleep(PAUSE).await;
         }

@@ -17,6 +17,8 @@ use crate::source::{SourceControl, Status};
 const TICK: Duration = Duration::from_millis(100);
 /// The same for a promotion, during which writes are paused.
 const SHORT_TICK: Duration = Duration::from_millis(5);
+/// A smaller lead of the source is not worth a log entry: any useful revision bump exceeds it.
+const REMEMBERED_LEAD: i64 = 1000;
 
 /// A running member with `--standby-of`.
 pub(crate) struct Member {
@@ -48,7 +50,7 @@ impl Member {
 
     /// Whether the cluster keeps its data, and follows nothing until an operator decides.
     pub(crate) fn is_held(&self) -> bool {
-        !self.standby.lineage().hold.is_empty()
+        self.standby.lineage().is_held()
     }
 
     /// The status of the source, if the cluster may follow it.
@@ -84,6 +86,18 @@ impl Member {
         match revision < own {
             true => Err(Problem::Restored),
             false => Ok(timeline),
+        }
+    }
+
+    /// Stores how far the source has got beyond a standby that is held, so that a forced promotion
+    /// passes that revision even after a restart. A failure is left to the next call.
+    pub(crate) async fn remember_revision(&self, revision: i64) {
+        let (own, stored) = (
+            self.standby.place().revision,
+            self.standby.lineage().source_revision,
+        );
+        if revision - own.max(stored) >= REMEMBERED_LEAD && self.standby.leads() {
+            self.standby.remember_source_revision(revision).await.ok();
         }
     }
 

@@ -80,14 +80,23 @@ async fn poll_source(member: &Member) -> Option<Problem> {
         // The source has continued. If this fails, the next round tries again.
         member.standby.forget_promotion(own).await.ok();
     }
+    if member.is_held() {
+        member.remember_revision(status.revision).await;
+    }
     // Another cluster has newer revisions, so reaching the source's does not end the lag.
     if let Some(other) = status.other_successor(own) {
         return Some(Problem::SwitchedOver(other.client_urls.join(",")));
     }
-    // An older revision proves nothing: the source's member lags, or the source was restored.
-    if status.revision >= revision {
+    // A member reports its status even while it lags, but leaves a linearizable read to the others.
+    let mut newest = status.revision;
+    if newest < revision && status.role == Role::Primary {
+        let read = member.source.read(0).await;
+        newest = read.map_or(newest, |it| it.header.revision);
+    }
+    // An older revision proves nothing: the source may have been restored.
+    if newest >= revision {
         let mut progress = member.progress.lock();
-        progress.observe(asked, status.revision);
+        progress.observe(asked, newest);
         progress.reach(member.standby.place().revision);
     }
     (status.role == Role::Demoted).then_some(Problem::SourceStopped)

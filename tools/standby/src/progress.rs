@@ -1,10 +1,10 @@
 //! How far a member is behind its source, and why. It does no I/O and reads no clock.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use keystead_client::Error;
-use keystead_server::standby::{OtherPrimary, Report};
+use keystead_server::standby::{DETACHED_AFTER, OtherPrimary, Report};
 use tracing::{info, warn};
 
 use crate::problem::Problem;
@@ -12,8 +12,6 @@ use crate::problem::Problem;
 /// How many of the source's revisions are remembered with their times. With more, the lag is
 /// overstated for a while.
 const MAX_SAMPLES: usize = 4096;
-/// A lag from which a standby has a problem, even if no cause is known.
-const STALLED: Duration = Duration::from_secs(30);
 
 /// What the monitor and the leader's feed have found.
 pub(crate) struct Progress {
@@ -89,7 +87,7 @@ impl Progress {
     /// which is false while a snapshot loads.
     pub(crate) fn report(&self, now: Instant, may_stall: bool) -> Report {
         let behind = now.duration_since(self.caught_up_at.unwrap_or(self.began));
-        let is_stalled = may_stall && behind >= STALLED;
+        let is_stalled = may_stall && behind >= DETACHED_AFTER;
         let stalled = is_stalled.then(|| Problem::Stalled(behind.as_secs()).to_string());
         let known = self.source.0.as_ref().or(self.feed.0.as_ref());
         Report {
@@ -127,6 +125,8 @@ impl LoggedProblem {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -118,9 +118,13 @@ pub(crate) fn status(headers: &HeaderMap) -> Option<Result<(), Failure>> {
     Some(Err(Failure::Status(code, message)))
 }
 
-/// How the error begins with which a demoted cluster refuses a call.
-pub(crate) const DEMOTED: &str =
-    "this cluster was demoted; use the endpoints of the cluster that took over";
+const DEMOTED: &str = "this cluster was demoted; use the endpoints of the cluster that took over";
+const HELD: &str =
+    "this standby is held, because its source has lost data; use the endpoints of the primary";
+const DETACHED: &str = "this standby has lost its source";
+
+/// How the errors begin of a cluster that knows that it may lack the newest writes.
+pub(crate) const OUTDATED: [&str; 3] = [DEMOTED, HELD, DETACHED];
 
 /// How the message for a response without a gRPC status begins.
 pub(crate) const HTTP_STATUS: &str = "the server responded with HTTP";
@@ -134,6 +138,8 @@ fn describe_role(role: &[u8]) -> &'static str {
         }
         b"LOADING" => "this cluster is a standby, and is still copying the data of its source",
         b"DEMOTED" => DEMOTED,
+        b"HELD" => HELD,
+        b"DETACHED" => DETACHED,
         _ => "this cluster is not a primary",
     }
 }

@@ -14,7 +14,7 @@ use super::open_stream::{OpenStream, checked, due};
 use super::progress_order::responses_follow_events;
 use super::{StreamHandle, closed};
 use crate::backoff::ATTEMPTS;
-use crate::channel::{DEMOTED, Effect, Failure, Pacer, rpc};
+use crate::channel::{Effect, Failure, OUTDATED, Pacer, rpc};
 use crate::error::{Error, Kind};
 use crate::header::Header;
 use crate::telemetry::{WatchChange, WatchEvent};
@@ -304,7 +304,7 @@ impl WatchStream {
             End::Idle => {}
             End::Closed => self.end_all(&closed()),
             End::Broken(error) => {
-                if error.message.starts_with(DEMOTED) {
+                if OUTDATED.iter().any(|it| error.message.starts_with(it)) {
                     self.other_clusters.insert(error.endpoint.clone(), None);
                 }
                 self.failed(error);

@@ -1,5 +1,6 @@
 //! Finds out who makes a call. While authentication is off, this costs one atomic load.
 
+use keystead_proto::internal::Role;
 use keystead_state::{Auth, Refusal};
 use tokio::time::timeout;
 
@@ -38,6 +39,19 @@ impl LocalMember {
         match self.config.requires_auth && metadata.common_name.as_deref() != Some(ROOT) {
             true => Err(Refusal::PermissionDenied),
             false => Ok(Caller::AuthDisabled),
+        }
+    }
+
+    /// Sends a login elsewhere while a new standby has no users yet. A client that is told that
+    /// authentication is off would call the primary without a token too.
+    ///
+    /// # Errors
+    /// [`Refusal::NotPrimary`].
+    pub(crate) fn require_users_of_source(&self, metadata: &Metadata) -> Result<(), Refusal> {
+        let lacks_users = self.role() == Role::Loading && !self.reader.auth_enabled();
+        match lacks_users && self.without_auth(metadata).is_err() {
+            true => Err(Refusal::NotPrimary(Role::Loading)),
+            false => Ok(()),
         }
     }
 

@@ -190,7 +190,7 @@ fn trailers(status: &GrpcStatus) -> HeaderMap {
         HeaderValue::try_from(message).expect("percent-encoded text is visible ASCII"),
     );
     if let Some(role) = status.role {
-        trailers.insert(ROLE, HeaderValue::from_static(role.as_str_name()));
+        trailers.insert(ROLE, HeaderValue::from_static(role));
     }
     trailers
 }

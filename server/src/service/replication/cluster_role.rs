@@ -10,6 +10,7 @@ use keystead_proto::replication::{
     AbortRequest, AbortResponse, DemoteRequest, DemoteResponse, HandOverRequest, HandOverResponse,
     PromoteRequest, PromoteResponse, ResumeRequest, ResumeResponse, StatusRequest, StatusResponse,
 };
+use keystead_raft::clock_term;
 use keystead_state::{Conflict, Refusal};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -57,7 +58,7 @@ impl Replication {
             timeline: member.reader.timeline(),
             promotion: lineage.promotion.clone(),
             successor: lineage.successor.clone(),
-            held: !lineage.hold.is_empty(),
+            held: lineage.is_held(),
             two_primaries: role_status.two_primaries,
             ticket: Some(ticket::issue(&lineage)),
         })
@@ -156,8 +157,12 @@ impl Replication {
         let role = self.current_role(metadata).await?;
         let lineage = self.member.reader.lineage();
         let stage = lineage.successor.as_ref().map(|it| it.stage());
-        let resumed =
-            !lineage.hold.is_empty() || (role, stage) == (Role::Primary, Some(Stage::Forced));
+        let is_superseded = (role, stage) == (Role::Primary, Some(Stage::Forced));
+        if is_superseded {
+            // The clients of the overruled cluster come here.
+            promotion::pass_term(&self.member, clock_term()).await?;
+        }
+        let resumed = lineage.is_held() || is_superseded;
         if resumed {
             self.member.step(Step::Resume(true)).await?;
         }

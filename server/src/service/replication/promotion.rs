@@ -5,6 +5,7 @@ use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{Promotion, Role, Stage, TakeOver};
 use keystead_proto::replication::{AbortResponse, PromoteRequest, PromoteResponse};
+use keystead_raft::clock_term;
 use keystead_state::{Conflict, Refusal};
 use tokio::time::sleep;
 
@@ -17,8 +18,6 @@ use crate::standby::ticket;
 /// A promoted cluster's Raft term exceeds its source's by at least this much, because the source
 /// may still hold elections while clients reach it.
 const TERM_MARGIN: u64 = 100_000;
-/// The most that a revision bump adds to the term: the default bump.
-const MAX_TERM_BUMP: u64 = 1_000_000_000;
 
 const SOURCE_RUNS: &str = "the source accepted writes a moment ago, so there are two primaries now (split brain); \
                            stop it, or use `keystead standby demote` there";
@@ -124,12 +123,13 @@ async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> Gr
 }
 
 /// A recovery or a restore may have bumped the source's revision too. The bump then counts from the
-/// last revision that this member has seen there.
+/// last revision that this cluster has seen there.
 fn past_source(member: &LocalMember, bump: u64) -> u64 {
-    let lead = member.role_status().report.source_revision - member.reader.store().current();
-    let is_held = !member.reader.lineage().hold.is_empty();
+    let lineage = member.reader.lineage();
+    let seen = member.role_status().report.source_revision;
+    let lead = seen.max(lineage.source_revision) - member.reader.store().current();
     match u64::try_from(lead) {
-        Ok(lead) if bump > 0 && (is_held || lead >= bump) => bump.saturating_add(lead),
+        Ok(lead) if bump > 0 && (lineage.is_held() || lead >= bump) => bump.saturating_add(lead),
         _ => bump,
     }
 }
@@ -137,19 +137,7 @@ fn past_source(member: &LocalMember, bump: u64) -> u64 {
 /// Promotes without the source. Returns the warnings.
 async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, Refusal> {
     let mut warnings = vec![two_primaries(member)];
-    // The source's last term may be unknown. Like its last revision, it is taken to be below the
-    // bumped revision.
-    let revision = member.reader.store().current().unsigned_abs();
-    // Earlier switchovers have raised the term but not the revision, so a small bump may not pass
-    // an unknown one.
-    let is_unknown = source_term(member) == 0 && member.role() != Role::Demoted;
-    let bump = if is_unknown {
-        MAX_TERM_BUMP
-    } else {
-        bump_revision.min(MAX_TERM_BUMP)
-    };
-    let bumped = revision + bump;
-    pass_term(member, source_term(member).max(bumped)).await?;
+    pass_term(member, source_term(member).max(clock_term())).await?;
     let promotion = member.reader.lineage().promotion.clone();
     if let Some(aborted) = promotion.filter(|it| it.stage() == Stage::Aborted) {
         // No member sends the abort after this step, and the source rejects those in flight after
@@ -176,7 +164,7 @@ async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, 
 /// Raises the cluster's Raft term above `term`, unless that is 0. The promoted cluster keeps its
 /// source's id, and clients such as Patroni reject every response with a lower term than they have
 /// seen for that id.
-async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
+pub(super) async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
     if term == 0 || member.consensus.status().term >= term.saturating_add(TERM_MARGIN) {
         return Ok(());
     }

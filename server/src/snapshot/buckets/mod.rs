@@ -11,10 +11,11 @@
 //! members_removed  id in hexadecimal                           ->  anything
 //! cluster          clusterVersion, downgrade
 //! meta             consistent_index, term, confState, storageVersion, scheduledCompactRev, finishedCompactRev
+//! keystead_ending  lease id 8                                  ->  nothing; the lease cannot be renewed
 //! keystead_origin  origin                                      ->  `Origin`
 //! keystead_stamps  revision 8                                  ->  the stamp of its rows
 //! ```
-//! Only the files of backups and standbys have the last two buckets, which etcd ignores.
+//! etcd ignores the last three buckets. Only the files of backups and standbys have the last two.
 //!
 //! Integers are big-endian. `term`, `confState` and `cluster` exist since etcd 3.5,
 //! `storageVersion` since 3.6.
@@ -36,6 +37,7 @@ pub mod bucket {
     pub const AUTH_ROLES: &str = "authRoles";
     pub const AUTH_USERS: &str = "authUsers";
     pub const CLUSTER: &str = "cluster";
+    pub const ENDING_LEASES: &str = "keystead_ending";
     pub const KEY: &str = "key";
     pub const LEASE: &str = "lease";
     pub const MEMBERS: &str = "members";

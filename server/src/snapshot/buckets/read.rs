@@ -1,6 +1,7 @@
 //! Reads the buckets of a snapshot or of a member's database, written by Keystead or by etcd 3.4 to
 //! 3.7.
 
+use std::collections::HashSet;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::{io, thread};
 
@@ -124,12 +125,20 @@ impl Buckets {
         let enabled = self.value(bucket::AUTH, key::AUTH_ENABLED, |value| Some(value == [1]))?;
         let auth_revision = self.value(bucket::AUTH, key::AUTH_REVISION, number)?;
         let applied = (meta(key::CONSISTENT_INDEX)?, meta(key::TERM)?);
+        let leases = self.records(bucket::LEASE, |_, value| lease(value))?;
+        // etcd keeps the marks of leases that it has revoked.
+        let ids = HashSet::<_>::from_iter(leases.iter().map(|(id, _)| *id));
+        let mut ending_leases = self.records(bucket::ENDING_LEASES, |key, _| {
+            number(key).map(u64::cast_signed)
+        })?;
+        ending_leases.retain(|id| ids.contains(id));
         Ok(Facts {
             applied: (applied.0.unwrap_or(0), applied.1.unwrap_or(0)),
             scheduled_compaction: compaction(key::SCHEDULED_COMPACTION)?,
             finished_compaction: compaction(key::FINISHED_COMPACTION)?,
             tables: SnapshotTables {
-                leases: self.records(bucket::LEASE, |_, value| lease(value))?,
+                leases,
+                ending_leases,
                 alarms: self.records(bucket::ALARM, |key, _| alarm(key))?,
                 members: Vec::new(),
                 users: self.records(bucket::AUTH_USERS, user)?,
@@ -284,6 +293,7 @@ mod tests {
             finished_compaction: Some(7),
             tables: SnapshotTables {
                 leases: vec![(7, LeaseInfo::granted(60))],
+                ending_leases: vec![7],
                 alarms: vec![AlarmMember {
                     member_id: 5,
                     alarm: AlarmType::Corrupt.into(),

@@ -44,6 +44,11 @@ pub fn write(
     file.bucket(bucket::AUTH_USERS, sorted(tables.users.iter().map(user)))?;
     file.bucket(bucket::CLUSTER, sorted(cluster(facts)))?;
     file.bucket(bucket::KEY, rows)?;
+    if !tables.ending_leases.is_empty() {
+        let ids = tables.ending_leases.iter();
+        let ids = ids.map(|id| (id.to_be_bytes().to_vec(), Vec::new()));
+        file.bucket(bucket::ENDING_LEASES, sorted(ids))?;
+    }
     if let Some(origin) = &facts.origin {
         let record = entry(key::ORIGIN, origin.encode_to_vec());
         file.bucket(bucket::ORIGIN, sorted(std::iter::once(record)))?;

@@ -7,7 +7,7 @@
 //! - A new timeline begins, so a standby or backup that has the lost writes keeps them.
 //!
 //! A forced promotion and a recovery take this step through the log. A restore has no log, and
-//! builds its store with the same result (`SnapshotTables::restore_entries`).
+//! builds its store with the same result (`server/src/snapshot/restore.rs`).
 
 use keystead_proto::internal::{HistoryLoss, Role};
 
@@ -49,7 +49,9 @@ impl State {
     ) -> Result<(), Refusal> {
         self.bump(loss.bump_revision, changes)?;
         if !loss.keep_leases && !failpoint!(RenewAfterLoss) {
-            lease::end_all(&mut self.writer, &self.shared.lease_table);
+            let lease_table = &self.shared.lease_table;
+            let ids = lease_table.all().into_iter().map(|(id, _)| id);
+            lease::end(&mut self.writer, lease_table, ids);
         }
         if loss.timeline_id != 0 {
             let lineage = self.lineage_mut();

@@ -69,7 +69,7 @@ pub struct Applied {
     pub auth_changes: Vec<AuthChange>,
     /// The newest revision that the entry compacted, if any.
     pub compacted: Option<i64>,
-    /// Whether the entry changed the cluster's role, or the cluster id for clients.
+    /// Whether the entry changed the cluster's role, its hold, or the cluster id for clients.
     pub role_changed: bool,
 }
 
@@ -209,7 +209,7 @@ impl State {
 
         let role_changed = role_state.is_some_and(|after| {
             (after.role, after.cluster_id) != (role_before.role, role_before.cluster_id)
-        });
+        }) || self.lineage.is_held() != lineage_before.is_held();
         let Changes {
             leases: lease_changes,
             alarms: alarm_changes,
@@ -399,6 +399,7 @@ impl State {
             | Request::Timeline(_)
             | Request::RoleStep(_)
             | Request::Recovery(_)
+            | Request::SourceFacts(_)
                 if caller.is_some() && log == Log::Own =>
             {
                 return Err(Refusal::PermissionDenied.into());
@@ -410,6 +411,7 @@ impl State {
             Request::Timeline(timeline) => self.identify(timeline),
             Request::RoleStep(step) => self.step(step, position, changes)?,
             Request::Recovery(loss) => self.recover(loss, position, changes)?,
+            Request::SourceFacts(facts) => self.remember(&facts)?,
             // The record exists only to raise the format, which `apply` has already done.
             Request::RecordAuthors => self.done(),
         })

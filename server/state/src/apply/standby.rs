@@ -1,7 +1,9 @@
 //! Applies the records that feed a standby and that change the cluster's role.
 
 use keystead_proto::internal::role_step::Step;
-use keystead_proto::internal::{HistoryLoss, Promotion, Role, Stage, TakeOver, Timeline};
+use keystead_proto::internal::{
+    HistoryLoss, Promotion, Role, SourceFacts, Stage, TakeOver, Timeline,
+};
 
 use super::{Changes, Log, State};
 use crate::error::ApplyError;
@@ -30,7 +32,7 @@ impl State {
         if follow.after != self.role_state.cursor {
             return Err(Refusal::OutOfOrder.into());
         }
-        if !self.lineage.hold.is_empty() {
+        if self.lineage.is_held() {
             return Err(Conflict::Held.into());
         }
         for command in &follow.commands {
@@ -92,6 +94,19 @@ impl State {
             self.source_alarms.replace(&mut self.writer, &alarms);
         }
         changes.compacted = copied.compact(&mut self.writer).or(changes.compacted);
+        Ok(self.done())
+    }
+
+    /// A late record is refused, because a promoted cluster may have granted the same lease ids.
+    pub(super) fn remember(&mut self, facts: &SourceFacts) -> Result<Reply, Refusal> {
+        if self.role_state.role == Role::Primary {
+            return Err(Refusal::HasOwnData);
+        }
+        let ids = facts.ending_leases.iter().copied();
+        lease::end(&mut self.writer, &self.shared.lease_table, ids);
+        if facts.revision > self.lineage.source_revision {
+            self.lineage_mut().source_revision = facts.revision;
+        }
         Ok(self.done())
     }
 
@@ -237,6 +252,7 @@ impl State {
         succession::overrule(lineage);
         (lineage.promotion, lineage.whole_revision) = (None, 0);
         lineage.hold.clear();
+        lineage.source_revision = 0;
     }
 
     pub(super) fn demote(&self, changes: &mut Changes) -> Result<Reply, Refusal> {
@@ -256,7 +272,7 @@ impl State {
         let stage = lineage.successor.as_ref().map(Promotion::stage);
         if role == Role::Primary && stage == Some(Stage::Forced) {
             succession::overrule(lineage);
-        } else if !lineage.hold.is_empty() {
+        } else if lineage.is_held() {
             (lineage.hold, lineage.timeline) = (String::new(), None);
             self.role_state.cursor = None;
         }

@@ -44,6 +44,7 @@ impl CostEstimate<'_> {
                 sum(keys).saturating_add(follow.commands.len() as u64)
             }
             Request::Copy(copied) => copied.cost(self.lease_table),
+            Request::SourceFacts(facts) => facts.ending_leases.len() as u64,
             Request::Promote { .. } => self.lease_table.count(),
             Request::RoleStep(Step::TakeOver(_)) => {
                 self.lease_table.count() + self.writer.count(b"\0", b"\0")

@@ -8,7 +8,9 @@ use std::mem;
 
 use bytes::Bytes;
 use keystead_mvcc::{KeyValueRef, Read};
-use keystead_proto::internal::{CopiedLease, CopiedRow, CopiedTables, Copy as CopyRecord};
+use keystead_proto::internal::{
+    CopiedLease, CopiedRow, CopiedTables, Copy as CopyRecord, SourceFacts,
+};
 use prost::Message;
 
 use super::SourceRow;
@@ -32,6 +34,7 @@ pub struct Copies {
     /// revision, which the last copy compacts.
     deleted_keys: BTreeSet<Vec<u8>>,
     ended_leases: Vec<i64>,
+    facts: Vec<SourceFacts>,
     rows: Vec<CopiedRow>,
     row_bytes: usize,
     copy_bytes: usize,
@@ -73,6 +76,13 @@ impl Copies {
             leases: leases.to_vec(),
             ..CopyRecord::default()
         }));
+        let mut ending = tables.ending_leases.clone();
+        ending.retain(|id| !reader.lease_is_ending(*id));
+        let facts = ending.chunks(options.chunk_size(COPY_LEASES));
+        let facts = facts.map(|ids| SourceFacts {
+            ending_leases: ids.to_vec(),
+            revision: 0,
+        });
         let source_leases: BTreeSet<_> = tables.leases.iter().map(|(id, _)| *id).collect();
         let own = reader.leases().into_iter().map(|(id, _)| id);
         let revision = reader.store().current();
@@ -82,6 +92,7 @@ impl Copies {
             compacted,
             deleted_keys,
             ended_leases: own.filter(|id| !source_leases.contains(id)).collect(),
+            facts: facts.collect(),
             rows: Vec::new(),
             row_bytes: 0,
             copy_bytes: options.chunk_size(COPY_BYTES),
@@ -98,6 +109,11 @@ impl Copies {
     /// The copies that precede the rows: at least one.
     pub fn first(&mut self) -> Vec<CopyRecord> {
         mem::take(&mut self.first)
+    }
+
+    /// What the copies cannot carry. Apply it after the first copies, and before the last one.
+    pub fn facts(&mut self) -> Vec<SourceFacts> {
+        mem::take(&mut self.facts)
     }
 
     /// Adds the snapshot's next row. Returns a copy of earlier rows when one is full.

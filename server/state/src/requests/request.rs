@@ -71,6 +71,7 @@ pub(crate) enum Request {
     RoleStep(Step),
     RecordAuthors,
     Recovery(internal::HistoryLoss),
+    SourceFacts(internal::SourceFacts),
 }
 
 /// A decoded `Follow`.
@@ -109,7 +110,8 @@ impl Request {
             | Self::Timeline(_)
             | Self::RoleStep(_)
             | Self::RecordAuthors
-            | Self::Recovery(_) => false,
+            | Self::Recovery(_)
+            | Self::SourceFacts(_) => false,
         }
     }
 }
@@ -283,6 +285,7 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
         }
         RecordKind::Unspecified => match record.kind.try_into() {
             Ok(LaterRecordKind::Recovery) => Request::Recovery(decode(record, inspect)?),
+            Ok(LaterRecordKind::SourceFacts) => Request::SourceFacts(decode(record, inspect)?),
             _ => return Err(Fatal::UnknownKind(record.kind)),
         },
     })

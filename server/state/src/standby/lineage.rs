@@ -38,6 +38,17 @@ pub struct Lineage {
     /// The log position after the last recovery. 0 if there was none.
     #[prost(uint64, tag = "6")]
     pub recovered_at: u64,
+    /// The highest revision that the source has reported while this standby was held. A forced
+    /// promotion continues above it. 0 if there is none.
+    #[prost(int64, tag = "7")]
+    pub source_revision: i64,
+}
+
+impl Lineage {
+    /// Whether the standby keeps its data and follows nothing, until an operator decides.
+    pub fn is_held(&self) -> bool {
+        !self.hold.is_empty()
+    }
 }
 
 pub(crate) fn load(store: &Store) -> Result<Lineage, OpenError> {
@@ -82,6 +93,7 @@ mod tests {
             hold: earlier.hold,
             whole_revision: earlier.whole_revision,
             recovered_at: 0,
+            source_revision: 0,
         };
         assert_eq!(Lineage::decode(&*stored), Ok(expected));
     }

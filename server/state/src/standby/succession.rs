@@ -39,7 +39,7 @@ pub(crate) fn at_standby(
     let current = lineage.promotion.as_ref();
     let is_same = current.is_some_and(|it| it.id == next.id);
     match (current.map(Promotion::stage), next.stage()) {
-        (_, Stage::Checking | Stage::Begun) if !lineage.hold.is_empty() => {
+        (_, Stage::Checking | Stage::Begun) if lineage.is_held() => {
             return Err(Conflict::Held);
         }
         (None, Stage::Checking) => lineage.promotion = Some(next),

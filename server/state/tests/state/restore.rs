@@ -20,8 +20,12 @@ fn a_restore_keeps_the_users_ends_the_leases_and_branches_the_timeline() {
     };
 
     for keep_leases in [false, true] {
+        let mut tables = tables.clone();
+        if !keep_leases {
+            tables.end_leases();
+        }
         let mut entries = tables.entries();
-        entries.extend(tables.restore_entries(keep_leases, Some((&parent, 1))));
+        entries.extend(SnapshotTables::restore_entries(Some((&parent, 1))));
         let dir = tempfile::tempdir().expect("a directory");
         let new = NewStore::begin(dir.path(), Options::default()).expect("begins");
         new.finish(export.cut(), &entries).expect("finished");

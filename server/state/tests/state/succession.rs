@@ -5,7 +5,7 @@ use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
     CopiedRow, Copy as CopyRecord, HistoryLoss, LaterRecordKind, Promotion, Record, RecordKind,
-    Role, RoleStep, Stage, TakeOver, Timeline,
+    Role, RoleStep, SourceFacts, Stage, TakeOver, Timeline,
 };
 use keystead_state::Requests;
 
@@ -178,6 +178,30 @@ fn the_leases_from_before_a_forced_promotion_are_ending_until_they_are_revoked()
     let standby = standby.restart();
     let ending = [7, 8].map(|id| standby.reader.lease_is_ending(id));
     assert_eq!(ending, [true, false]);
+}
+
+#[test]
+fn a_standby_remembers_the_ending_leases_and_the_highest_revision_of_its_source() {
+    let facts = |lease, revision| {
+        let facts = SourceFacts {
+            ending_leases: vec![lease],
+            revision,
+        };
+        by_member(record(LaterRecordKind::SourceFacts, &facts))
+    };
+    let mut standby = Machine::new();
+    feed(&mut standby, &[grant(7, 10), grant(8, 10)]);
+    standby.entry(&[facts(7, 500), facts(9, 400)]);
+    let mut standby = standby.restart();
+    assert_eq!(standby.reader.lineage().source_revision, 500);
+
+    let begun = [own(1, Stage::Checking), own(1, Stage::Begun)];
+    standby.entry(&begun);
+    standby.entry(&[take_over(1, false, 0), grant(9, 10)]);
+    standby.script([(facts(8, 600), "HasOwnData")]);
+    let ending = [7, 8, 9].map(|id| standby.reader.lease_is_ending(id));
+    assert_eq!(ending, [true, false, false]);
+    assert_eq!(standby.reader.lineage().source_revision, 0);
 }
 
 #[test]

@@ -146,6 +146,15 @@ async fn no_lease_is_renewed_across_lost_writes() {
     let new = client.grant(TTL).await.expect("a lease").lease;
     assert_eq!(renew(&standby, new).await, 600);
 
+    // Neither a copy nor a snapshot revives the lease.
+    let next = standby.standby(1).await;
+    next.reached(put(&client, "k", "w").await).await;
+    next.succeed(0, &["promote"]).await;
+    source.restore(&next.save().await, &["--keep-leases"]).await;
+    for site in [&next, &source] {
+        assert_eq!((renew(site, lease).await, renew(site, new).await), (0, 600));
+    }
+
     for (flags, ttl) in [(&[][..], 0), (&["--keep-leases"], 600)] {
         source.restore(&file, flags).await;
         assert_eq!(renew(&source, lease).await, ttl, "{flags:?}");
