@@ -103,18 +103,14 @@ impl RolePoller {
     }
 
     /// Waits until `primary` has the wrong endpoints: one of them is outdated, or another one leads
-    /// to the same cluster or to its successor. `timeline` is that of its feed. It also returns
-    /// when the client's profile has other endpoints, which need a new poller.
+    /// to the same cluster, to its successor, or to the only primary that is left. `timeline` is
+    /// that of its feed. It also returns when the client's profile has other endpoints, which need
+    /// a new poller.
     pub async fn moved(&self, primary: &Primary, timeline: Option<&Timeline>) {
-        let is_wrong = |(endpoint, status, outdated): (&String, &RoleStatus, Option<Outdated>)| {
-            let is_related = status.is_same_cluster(&primary.status) || status.continues(timeline);
-            match primary.source.client().endpoints().contains(endpoint) {
-                true => outdated.is_some(),
-                false => outdated.is_none() && is_related,
-            }
-        };
+        let endpoints = primary.source.client().endpoints();
+        let has_moved = |all: &Responses| all.has_moved(&primary.status, endpoints, timeline);
         tokio::select! {
-            () = self.wait_until(|all| all.assessed(timeline).into_iter().any(is_wrong)) => {}
+            () = self.wait_until(has_moved) => {}
             () = self.endpoints_changed() => {}
         }
     }
@@ -202,6 +198,24 @@ impl Responses {
         let all = self.assessed(known).into_iter();
         let current = all.filter_map(|(_, it, outdated)| outdated.is_none().then_some(it));
         current.min_by_key(|it| !it.continues(known))
+    }
+
+    /// Whether `endpoints`, which were chosen for the cluster with the status `chosen`, are wrong.
+    fn has_moved(
+        &self,
+        chosen: &RoleStatus,
+        endpoints: &[String],
+        known: Option<&Timeline>,
+    ) -> bool {
+        let assessed = self.assessed(known);
+        let is_silent = !assessed.iter().any(|it| endpoints.contains(it.0));
+        assessed.into_iter().any(|(endpoint, status, outdated)| {
+            let is_related = status.is_same_cluster(chosen) || status.continues(known);
+            match endpoints.contains(endpoint) {
+                true => outdated.is_some(),
+                false => outdated.is_none() && (is_related || is_silent),
+            }
+        })
     }
 
     fn failure(&self, known: Option<&Timeline>) -> NoPrimary {
