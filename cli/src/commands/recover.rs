@@ -3,12 +3,16 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use keystead_config::read_config_file;
+use keystead_client::Client;
+use keystead_config::{StandbySource, read_config_file, read_standby_source};
+use keystead_feed::{Standing, survey};
+use keystead_proto::internal::Role;
 use keystead_server::Config;
-use keystead_server::offline::{self, OfflineError, PeerState};
+use keystead_server::offline::{self, OfflineError, PeerState, Recovery};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::data_owner::OwnerGuard;
+use crate::other_sites::connect_options;
 use crate::terminal::report;
 
 /// Makes a stopped member a cluster of its own after a permanent quorum loss
@@ -51,6 +55,15 @@ impl Recover {
         let _owner = OwnerGuard::new(&config.data_dir, config.wal_dir.as_deref());
         let recovery =
             offline::prepare_recovery(&config).map_err(|error| failed(explain(&error)))?;
+        let sites = self.config_file.as_deref().map(read_standby_source);
+        let highest = match sites.transpose().map_err(failed)?.flatten() {
+            Some(sites) if recovery.role() == Role::Primary => {
+                check_sites(sites, &recovery).map_err(failed)?
+            }
+            _ => 0,
+        };
+        let bump_revision = past_other_sites(self.bump_revision, highest - recovery.revision());
+
         report("The recovery keeps every write that this member has, and discards:");
         for (member, state) in &recovery.dropped {
             let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
@@ -66,14 +79,14 @@ impl Recover {
         if recovery.dropped.is_empty() {
             report("  the history of the other cluster that lists this member");
         }
-        report_effects(self.bump_revision, self.keep_leases);
+        report_effects(bump_revision, self.keep_leases);
         if !self.yes {
             return Err(failed(
                 "nothing was changed; run the command again with --yes to recover".to_owned(),
             ));
         }
         recovery
-            .commit(self.bump_revision, self.keep_leases)
+            .commit(bump_revision, self.keep_leases)
             .map_err(|error| failed(error.to_string()))?;
         report(
             "Recovered. Start this member as usual, then add new members with empty data directories.",
@@ -82,8 +95,63 @@ impl Recover {
     }
 }
 
-/// Prints what the recovery does to clients. The text covers all cluster roles, because entries
-/// that are not applied yet may change the role.
+/// Refuses if another site has taken over, which this member may have missed. Returns the highest
+/// revision that a site has reported. A site that cannot be asked may be lost too, so it only causes
+/// a warning.
+fn check_sites(sites: StandbySource, recovery: &Recovery) -> std::result::Result<i64, String> {
+    let mut options = connect_options(sites);
+    // A site has taken over even if it has no leader at the moment.
+    (options.wait_for_server, options.call.requires_leader) = (false, false);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(|error| error.to_string())?;
+    let client = Client::lazy(options).map_err(|error| format!("standby-of: {error}"))?;
+    let responses = runtime.block_on(survey(&client, recovery.timeline()));
+    // Does not wait for a name resolution that is still running.
+    runtime.shutdown_background();
+
+    let (own, mut highest) = (recovery.revision(), 0);
+    for (endpoint, response) in responses {
+        match response {
+            Ok(Standing { outdated: None, .. }) => {
+                return Err(format!(
+                    "the site at {endpoint} has taken over, so a recovery would create a second primary (split brain). \
+                     Rebuild this site as its standby. To give up that site's writes instead, stop or demote it first"
+                ));
+            }
+            Ok(Standing {
+                revision,
+                outdated: Some(outdated),
+            }) => {
+                if revision > own.max(highest) {
+                    report(&format!(
+                        "Warning: the site at {endpoint} {outdated}, and has revision {revision}; this member has only \
+                         {own}. Promoting that site with --force may lose fewer writes."
+                    ));
+                }
+                highest = highest.max(revision);
+            }
+            Err(error) => report(&format!(
+                "Warning: cannot ask {endpoint} whether its site has taken over ({}). If it has, the recovery creates a \
+                 second primary (split brain).",
+                error.message
+            )),
+        }
+    }
+    Ok(highest)
+}
+
+/// A `lead` of another site that exceeds the bump comes from an earlier bump, which this member has
+/// missed. The new one then counts from there.
+fn past_other_sites(bump: u64, lead: i64) -> u64 {
+    match u64::try_from(lead) {
+        Ok(lead) if bump > 0 && lead >= bump => bump + lead,
+        _ => bump,
+    }
+}
+
+/// Prints what the recovery does to clients.
 fn report_effects(bump_revision: u64, keep_leases: bool) {
     if bump_revision > 0 || !keep_leases {
         report("Unless the cluster is a standby or demoted, it also discards:");

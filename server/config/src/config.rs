@@ -7,6 +7,7 @@ use keystead_server::tls::redact;
 use crate::args::{ParseError, read};
 use crate::file;
 use crate::flag_set::{ConfigError, FlagSet};
+use crate::flags::standby::StandbySource;
 use crate::flags::{self, TABLE};
 
 /// Builds the configuration. The default data directory is `<name>.<suffix>`.
@@ -41,12 +42,27 @@ pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
 /// # Errors
 /// Why that member would not start.
 pub fn read_config_file(path: &str) -> Result<Config, String> {
+    from_file(path, |flags| build(flags, "keystead"))
+}
+
+/// Returns the other sites of the member that is started with `--config-file`, if it has any.
+///
+/// # Errors
+/// Why that member would not start.
+pub fn read_standby_source(path: &str) -> Result<Option<StandbySource>, String> {
+    from_file(path, flags::standby::source)
+}
+
+fn from_file<T>(
+    path: &str,
+    convert: impl FnOnce(&FlagSet) -> Result<T, ConfigError>,
+) -> Result<T, String> {
     if std::path::Path::new(path).is_dir() {
         return Err(format!(
             "{path} is a directory: pass the configuration file in it, such as keystead.yaml"
         ));
     }
-    let config = file::read(path).and_then(|flags| build(&flags, "keystead"));
+    let config = file::read(path).and_then(|flags| convert(&flags));
     config.map_err(|(ConfigError::Usage(message) | ConfigError::Invalid(message))| redact(&message))
 }
 

@@ -23,7 +23,7 @@ mod value;
 mod yaml;
 
 pub use args::{OTHER_PORTS, ParseError, command, read};
-pub use config::{build, read_config_file, read_environment, warnings};
+pub use config::{build, read_config_file, read_environment, read_standby_source, warnings};
 pub use flag_set::{ConfigError, FlagSet};
 pub use flags::logging::log as log_options;
 pub use flags::standby::{StandbySource, source as standby_source};

@@ -56,6 +56,7 @@ mod log;
 mod role_poller;
 mod role_status;
 mod source;
+mod survey;
 mod task;
 
 pub use ancestry::{Ancestry, EarlierHistory, descends};
@@ -65,3 +66,4 @@ pub use feed::Feed;
 pub use role_poller::{NoPrimary, Primary, RolePoller};
 pub use role_status::{Outdated, is_outdated};
 pub use source::{Kind, Snapshot, Source};
+pub use survey::{Standing, survey};

@@ -14,6 +14,7 @@ use crate::call::read;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RoleStatus {
     pub(crate) cluster_id: u64,
+    pub(crate) revision: i64,
     /// Also true for a Keystead that is too old to have roles.
     pub(crate) is_etcd: bool,
     /// An etcd with the alarm of a promotion counts as demoted.
@@ -55,8 +56,10 @@ impl RoleStatus {
         let path = "/etcdserverpb.Maintenance/Status";
         let member: etcd::StatusResponse = read(&relay, path, etcd::StatusRequest {}).await?;
         let is_fenced = member.errors.iter().any(|error| lists_fence_alarm(error));
+        let header = member.header.unwrap_or_default();
         let etcd = RoleStatus {
-            cluster_id: member.header.unwrap_or_default().cluster_id,
+            cluster_id: header.cluster_id,
+            revision: header.revision,
             is_etcd: true,
             role: if is_fenced {
                 Role::Demoted
@@ -155,6 +158,7 @@ mod tests {
         };
         RoleStatus {
             cluster_id: 1,
+            revision: 1,
             is_etcd: id == 0,
             role: Role::Primary,
             timeline: Some(timeline).filter(|_| id != 0),

@@ -7,21 +7,27 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use futures::future::join_all;
+use keystead_mvcc::Read as _;
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::internal::HistoryLoss;
+use keystead_proto::internal::{HistoryLoss, Role, Timeline};
+use keystead_state::{Format, Requests};
 use keystead_storage::blocking::drive;
 use keystead_storage::data_dir::Marker;
+use keystead_storage::position_after;
 use tokio::runtime::Builder;
 
-use super::force_new_cluster::{force, in_force};
+use super::force_new_cluster::{ForceError, READ_BYTES, force, in_force};
 use super::open::{self, Parts, StartError};
 use crate::config::Config;
 use crate::member_state::incarnation::random_id;
 use crate::peers::DIAL_TIMEOUT;
 use crate::peers::dial::why_unreachable;
 use crate::peers::member_list::{MemberList, fetch_member_lists};
+use crate::types::encoding;
 use crate::types::member_info::{is_quorum, published_members};
+use crate::types::type_config::Payload;
 
 /// A recovery that has been checked and has changed nothing yet. It keeps the data directory
 /// locked.
@@ -93,7 +99,7 @@ impl Recovery {
         config: Config,
         mut configured: BTreeMap<String, Vec<String>>,
     ) -> Result<Self, RecoveryError> {
-        let parts = drive(open::open(&config, None))?;
+        let mut parts = drive(open::open(&config, None))?;
         let membership =
             in_force(&parts.wal, parts.applied_state.as_ref()).map_err(StartError::from)?;
         let mut others = membership
@@ -139,12 +145,28 @@ impl Recovery {
         if let Some((url, _)) = running.iter().find(|(_, it)| it.last > last) {
             return Err(RecoveryError::Behind(url.clone()));
         }
+        apply_log(&mut parts).map_err(StartError::from)?;
         let dropped = others.into_iter().zip(states).collect();
         Ok(Self {
             config,
             parts,
             dropped,
         })
+    }
+
+    /// The role with which the cluster would continue.
+    pub fn role(&self) -> Role {
+        self.parts.reader.role()
+    }
+
+    /// The revision after the last entry of the member's log.
+    pub fn revision(&self) -> i64 {
+        self.parts.store.current()
+    }
+
+    /// The timeline of that revision, if the cluster has one.
+    pub fn timeline(&self) -> Option<Timeline> {
+        self.parts.reader.timeline()
     }
 
     /// Removes the other members, durably. At its next start, the member adds `bump_revision` to
@@ -174,6 +196,30 @@ impl Recovery {
         ));
         Ok(forced.map_err(StartError::from)?)
     }
+}
+
+/// Applies the entries that the store lacks, which may change the cluster's role. Nothing flushes the
+/// store during a recovery, so its files stay as they are.
+fn apply_log(parts: &mut Parts) -> Result<(), ForceError> {
+    let unreadable = |error: keystead_state::Fatal| ForceError::Decode(error.to_string());
+    let end = parts.wal.last().map_or(0, |it| position_after(it.index));
+    let mut next = parts.flushed;
+    while next < end {
+        for entry in parts.wal.read(next..end, READ_BYTES)? {
+            let requests = match encoding::parse_payload(entry.payload)? {
+                Payload::Normal(proposal) => {
+                    let read = encoding::entry(proposal.stored)?;
+                    let requests = Requests::read(&read.records).map_err(unreadable)?;
+                    requests.in_format(Format::numbered(read.version))
+                }
+                Payload::Blank | Payload::Membership(_) => Requests::default(),
+            };
+            next = position_after(entry.id.index);
+            let applied = parts.state.apply(next, Bytes::new(), requests);
+            applied.map_err(unreadable)?;
+        }
+    }
+    Ok(())
 }
 
 /// Asks all `peers` at once, each at all of its URLs.
