@@ -55,7 +55,13 @@ async fn a_copy_of_a_running_backup_restores_what_existed_when_it_began() {
         assert_eq!(said.contains("copy of a running backup"), has_later_heads);
         assert_eq!(copy.list()["uncopied"][0].is_string(), has_later_heads);
 
-        fs::remove_file(&copy.files("/changes/")[WRITES / 2]).expect("removed");
+        let chunks = copy.files("/changes/");
+        let recorder = copy.recording(&source, &[]).await;
+        recorder.stores(&source, "in the copy").await;
+        recorder.stop().await;
+        copy.verify();
+
+        fs::remove_file(&chunks[WRITES / 2]).expect("removed");
         let verified = copy.run("verify", &[]);
         assert!(!verified.status.success(), "{verified:?}");
         assert_says(&errors(&verified), "Error: the changes between");

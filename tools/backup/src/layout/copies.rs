@@ -19,9 +19,11 @@ use crate::time::RunTime;
 pub(crate) const GRACE: Duration = Duration::from_secs(15 * 60);
 
 impl Chain {
-    /// The heads whose successor is at least `grace` old.
-    pub(crate) fn superseded_heads(&self, now: RunTime, grace: Duration) -> &[RunTime] {
-        let old = self.heads.partition_point(|it| now.since(*it) >= grace);
+    /// The heads whose successor is at least `grace` older than the newest one. So a chain that has
+    /// ended keeps the heads that [explain](Self::allow_for_copy) its end.
+    pub(crate) fn superseded_heads(&self, grace: Duration) -> &[RunTime] {
+        let newest = self.heads.last().copied().unwrap_or_default();
+        let old = self.heads.partition_point(|it| newest.since(*it) >= grace);
         &self.heads[..old.saturating_sub(1)]
     }
 
@@ -70,7 +72,7 @@ impl Chain {
             Ok(object) => Ok(Some(object)),
             Err(error) => error.into_problem().map(|_| None),
         };
-        let earlier = self.heads[self.superseded_heads(newest, GRACE).len()];
+        let earlier = self.heads[self.superseded_heads(GRACE).len()];
         if let (Some(earlier), Some(newest)) = (read(earlier).await?, read(newest).await?)
             && newest.is_running
             && earlier.head.mark.order() <= copied.to.order()

@@ -22,6 +22,9 @@ const SHORTEST_GRACE: Duration = Duration::from_secs(1);
 /// has no run time yet, so this is by the wall clock. If that is wrong, the other backup agent
 /// misses the parts and takes a new snapshot.
 const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
+/// A pass leaves the later merges alone after this many whose originals cannot be deleted. They come
+/// in the order of their age, so a bucket that locks objects for a time would refuse all the rest.
+const MAX_REFUSED_MERGES: usize = 4;
 
 pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
     let grace = (backup.options.retention / 4).clamp(SHORTEST_GRACE, GRACE);
@@ -144,25 +147,20 @@ impl Pass<'_> {
         self.merged.extend(merges.iter().map(|it| it.0));
         merges.retain(|it| self.merged_earlier.contains(&it.0));
 
-        let heads = chain.superseded_heads(self.now, self.grace);
+        let heads = chain.superseded_heads(self.grace);
         // No listing has the head of format 1.
         let unlisted = heads.first().map(|_| RunTime(0));
-        storage
-            .delete(
-                heads
-                    .iter()
-                    .chain(&unlisted)
-                    .map(|it| dir.head(*it))
-                    .collect(),
-            )
-            .await?;
+        let heads = heads.iter().chain(&unlisted).map(|it| dir.head(*it));
+        let mut result = storage.delete(heads.collect()).await;
 
+        let mut refused = 0;
         for (merged, originals) in merges {
             match layout::check(storage, &dir.chunk(&merged)).await {
                 Ok(()) => {
-                    storage
-                        .delete(originals.iter().map(|it| dir.chunk(it)).collect())
-                        .await?
+                    let names = originals.iter().map(|it| dir.chunk(it));
+                    let deleted = storage.delete(names.collect()).await;
+                    refused += usize::from(deleted.is_err());
+                    result = result.and(deleted);
                 }
                 // Another agent has removed it.
                 Err(Error::Problem(Problem::Missing(_))) => {}
@@ -170,8 +168,11 @@ impl Pass<'_> {
                     .backup
                     .report("remove the originals of a merged chunk", &error),
             }
+            if refused == MAX_REFUSED_MERGES {
+                break;
+            }
         }
-        Ok(())
+        result
     }
 
     /// A snapshot is marked within one pause after it has expired, and the grace period follows.

@@ -164,14 +164,13 @@ async fn follow(
     is_first: bool,
 ) -> Result<Option<StartingPoint>, Error> {
     let (dir, has_same_recipients) = (chain.dir, has_same_recipients(backup, chain));
+    let is_continuable = has_same_recipients
+        && chain.has_snapshot()
+        && !(is_first && lacks_end(&backup.storage, dir, head).await?);
     let gap = match resume(primary, chain, head).await {
         // A backup agent that has just started first reads what it has missed, and then ends a
         // chain whose times are in the future.
-        Ok(place)
-            if has_same_recipients
-                && chain.has_snapshot()
-                && (is_first || !is_ahead_of_clock(&place.head)) =>
-        {
+        Ok(place) if is_continuable && (is_first || !is_ahead_of_clock(&place.head)) => {
             tracing::info!(chain = %dir.chain, revision = place.head.mark.revision, "continuing the chain");
             return Ok(Some(place));
         }
@@ -189,6 +188,19 @@ async fn follow(
         gap,
     };
     begin(backup, primary, all, Some((chain, earlier))).await
+}
+
+/// Whether the chain is a copy that lacks its last changes. Continuing it would turn them into a gap.
+async fn lacks_end(storage: &Storage, dir: ChainDir, head: Option<Head>) -> Result<bool, Error> {
+    let Some(head) = head else {
+        return Ok(false);
+    };
+    if inspection::is_restorable(inspection::coverage(storage, dir, head).await?) {
+        return Ok(false);
+    }
+    let mut chain = Chain::list(storage, dir).await?;
+    chain.allow_for_copy(storage).await?;
+    Ok(chain.uncopied.is_some())
 }
 
 /// A chain has one set of keys, so that any one of them restores it.

@@ -21,6 +21,9 @@ pub(crate) use bucket::is_refusal;
 use directory::Directory;
 use reopening::ReopeningBucket;
 
+/// A deletion gives up after this many failures, because a bucket charges for refused requests too.
+const MAX_FAILED_DELETIONS: usize = 8;
+
 /// A directory, or a prefix in a bucket of S3, Azure or Google Cloud Storage. Cheap to clone.
 #[derive(Clone)]
 pub struct Storage {
@@ -170,17 +173,24 @@ impl Storage {
         Ok(())
     }
 
-    /// Deletes objects. Another backup agent may have been faster.
+    /// Deletes objects. Another backup agent may have been faster. A few that cannot be deleted do
+    /// not keep the others; the error is that of the first.
     pub(crate) async fn delete(&self, names: Vec<String>) -> Result<(), Error> {
         let names = stream::iter(names).map(|name| Ok(ObjectPath::from(name)));
         let mut deleted = self.objects().delete_stream(names.boxed());
-        while let Some(result) = deleted.next().await {
+        let mut errors = Vec::new();
+        while errors.len() < MAX_FAILED_DELETIONS
+            && let Some(result) = deleted.next().await
+        {
             match result {
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(error.into()),
+                Err(error) => errors.push(error),
             }
         }
-        Ok(())
+        errors
+            .into_iter()
+            .next()
+            .map_or(Ok(()), |it| Err(it.into()))
     }
 
     /// Removes what killed writers have left below `dir`. A bucket does that by itself.

@@ -26,7 +26,8 @@ pub(super) struct State {
     pub requests: u64,
     /// How many more chunks are written, read or deleted. Further attempts hang.
     pub steps_left: Option<usize>,
-    pub is_locked: bool,
+    /// The objects whose names contain this cannot be deleted.
+    pub locked: Option<String>,
     pub damages_chunks: bool,
     /// The results of the next listings of chunks.
     pub listings: VecDeque<Vec<ObjectMeta>>,
@@ -62,7 +63,8 @@ impl Bucket {
 
     async fn remove(self, path: Path) -> Result<Path> {
         self.step(&path).await;
-        if self.state().is_locked {
+        let locked = self.state().locked.clone();
+        if locked.is_some_and(|it| path.as_ref().contains(&it)) {
             let (path, source) = (path.into(), "locked".into());
             return Err(Error::PermissionDenied { path, source });
         }

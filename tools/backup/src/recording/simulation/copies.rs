@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::MINUTE;
 use super::world::World;
-use crate::layout::GRACE;
+use crate::layout::{ChainId, GRACE};
 use crate::listing::list;
 use crate::recording::Options;
 use crate::restoring::Target;
@@ -68,7 +68,7 @@ async fn a_copy_within_the_grace_period_has_all_that_existed_when_it_began() {
 #[tokio::test(start_paused = true)]
 async fn heads_may_be_newer_than_the_chunks_by_the_grace_period() {
     for (delay, is_accepted) in [(GRACE - MINUTE, true), (GRACE + 2 * MINUTE, false)] {
-        let (world, copied) = (World::new(), World::new());
+        let (world, mut copied) = (World::new(), World::new());
         let work = async {
             sleep(5 * MINUTE).await;
             copy(&world, &copied, "", Duration::ZERO).await;
@@ -86,5 +86,11 @@ async fn heads_may_be_newer_than_the_chunks_by_the_grace_period() {
             }
         };
         under_load(&world, Options::default(), work).await;
+
+        // The verdict outlasts the retention of an agent that continues in the copy.
+        copied.dir.chain = ChainId(2);
+        copied.outlast_grace().await;
+        let listing = list(&copied.storage).await.expect("a listing");
+        assert_eq!(listing.problems.is_empty(), is_accepted);
     }
 }

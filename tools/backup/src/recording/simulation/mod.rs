@@ -153,17 +153,36 @@ async fn locked_chunks_cause_no_error_and_expire() {
         ..Options::default()
     };
     let work = async {
-        world.bucket.state().is_locked = true;
+        world.bucket.state().locked = Some(String::new());
         world.source.write(FEWEST_CHUNKS).await;
         sleep(5 * MINUTE).await;
         assert_eq!(world.bucket.chunks().await.len(), FEWEST_CHUNKS + 1);
         world.assert_intact().await;
 
-        world.bucket.state().is_locked = false;
+        world.bucket.state().locked = None;
         sleep(20 * MINUTE).await;
     };
     assert!(!world.record(options, work).await);
     assert_eq!(world.bucket.chunks().await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn locked_objects_keep_no_others() {
+    for locks_heads in [true, false] {
+        let world = World::new();
+        for _ in 0..2 {
+            let writing = world.source.write(FEWEST_CHUNKS);
+            assert!(!world.record(Options::default(), writing).await);
+        }
+        let (locked, left) = match locks_heads {
+            true => ("/heads/".to_owned(), 2),
+            false => (world.bucket.chunks().await[0].location.to_string(), 3),
+        };
+        world.bucket.state().locked = Some(locked);
+        world.outlast_grace().await;
+        assert_eq!(world.bucket.chunks().await.len(), left);
+        world.assert_intact().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

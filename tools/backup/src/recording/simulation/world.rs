@@ -20,6 +20,8 @@ pub(super) const DIR: ChainDir = ChainDir {
 };
 
 pub(super) struct World {
+    /// The chain that agents record.
+    pub dir: ChainDir,
     pub source: Source,
     pub bucket: Bucket,
     pub storage: Storage,
@@ -31,6 +33,7 @@ impl World {
     pub(super) fn new() -> World {
         let bucket = Bucket::default();
         World {
+            dir: DIR,
             source: Source::new(),
             storage: Storage::of_bucket(bucket.clone()),
             bucket,
@@ -41,7 +44,9 @@ impl World {
 
     /// Runs an agent during `work`, and then stops it. Returns whether it has counted an error.
     pub(super) async fn record(&self, options: Options, work: impl Future<Output = ()>) -> bool {
-        let chain = Chain::outline(&self.storage, DIR).await.expect("a listing");
+        let outline = async |dir| Chain::outline(&self.storage, dir).await.expect("a listing");
+        let (chain, earliest) = (outline(self.dir).await, outline(DIR).await);
+        let run_time = chain.last_run_time().max(earliest.last_run_time());
         let (head, first) = match chain.head {
             Ok(head) => (head, None),
             Err(_) => {
@@ -49,7 +54,7 @@ impl World {
                 (file.head(), Some(file))
             }
         };
-        let queue = Queue::new(DIR, Label::default(), head, chain.last_run_time());
+        let queue = Queue::new(self.dir, Label::default(), head, run_time);
         if first.is_none() {
             queue.set_has_snapshot();
         }
