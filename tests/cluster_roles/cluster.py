@@ -104,8 +104,10 @@ class Cluster:
         return json.loads(body) if code == 200 else None
 
     def read(self) -> State | None:
-        response = self.call("kv/range", **prefixed(PREFIX), serializable=True)
-        return None if response is None else state_of(response)
+        """Reads as an operator, whom a held standby serves too."""
+        request = json.dumps({**prefixed(PREFIX), "serializable": True})
+        code, body = http(self.port, "/v3/kv/range", request, headers={"Grpc-Metadata-Keystead-Any-Role": "true"})
+        return state_of(json.loads(body)) if code == 200 else None
 
     def write(self, write: Write, parent: Write) -> bool:
         """Returns whether the write was acknowledged."""

@@ -149,7 +149,8 @@ class Host:
         status, response = self._post(method, request) if self._token else (0, {})
         if status == HTTPStatus.FORBIDDEN:
             self._provision()
-        if status != HTTPStatus.OK:
+        # A standby refuses a write with etcd's error for learners, which says nothing about the token.
+        if status != HTTPStatus.OK and "learner" not in response.get("message", ""):
             self._token = ""
         return response if status == HTTPStatus.OK else None
 

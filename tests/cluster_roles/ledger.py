@@ -22,6 +22,9 @@ NO_LOSS = "no acknowledged write is discarded, except by a command that says so 
 MAJORITY = "a healthy majority keeps running, with all its writes, whatever is done to the other member"
 BACKED_UP = "a repaired cluster is backed up again"
 FENCED = "a lock has one holder, and fencing tokens rise, even if history is lost"
+CURRENT = "every watcher is current or has been told, and a held standby serves no application"
+UNDISTURBED = "a brief fault of the source or of the link sends no client away from a standby"
+TERMS = "the Raft term of a cluster id never falls"
 PROGRESS = "what should work does work"
 
 

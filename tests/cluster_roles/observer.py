@@ -1,4 +1,4 @@
-"""What the checks of roles and of disaster recovery share: the ledger, the trace of a run, and waiting.
+"""What the checks of roles, of disaster recovery and of two sites share: the ledger, the trace of a run, and waiting.
 
 One thread does everything. Whenever it waits, it calls `look`, so writes meet every stage of a procedure.
 """
@@ -13,7 +13,6 @@ from collections.abc import Callable
 from ledger import PROGRESS, BrokenRule, Ledger
 from programs import TIMEOUT_SECS, Machine
 
-LOOK_INTERVAL_SECS = 0.15
 # How long a status, health check or metric may be wrong. The product needs about two seconds, and the rest is for a loaded machine.
 SETTLE_SECS = 30
 # The same once a planted bug was hit, when it is known to stay wrong.
@@ -21,11 +20,15 @@ PLANTED_SETTLE_SECS = 3
 
 
 class Observer(ABC):
+    look_interval_secs = 0.15
+
     def __init__(self, machine: Machine, seed: int) -> None:
         self.machine = machine
         self._rng = random.Random(seed)
         self.ledger = Ledger(self._rng)
         self.trace: list[str] = []
+        # The rules that were broken without ending the run.
+        self.broken: list[BrokenRule] = []
         self.counts = Counter[str]()
         self._began = time.monotonic()
 
@@ -47,7 +50,7 @@ class Observer(ABC):
         while not condition():
             if time.monotonic() > deadline:
                 return False
-            time.sleep(LOOK_INTERVAL_SECS)
+            time.sleep(self.look_interval_secs)
             self.look()
         return True
 
@@ -55,9 +58,9 @@ class Observer(ABC):
         if not self.wait(condition, TIMEOUT_SECS):
             raise BrokenRule(PROGRESS, failure)
 
-    def check_eventually(self, rule: str, fault: Callable[[], str | None]) -> None:
+    def check_eventually(self, rule: str, fault: Callable[[], str | None], limit_secs: float = SETTLE_SECS) -> None:
         """Fails if a fault lasts."""
-        deadline = time.monotonic() + SETTLE_SECS
+        deadline = time.monotonic() + limit_secs
         while evidence := fault():
             if time.monotonic() > deadline:
                 raise BrokenRule(rule, evidence)

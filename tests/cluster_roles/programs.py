@@ -18,9 +18,10 @@ TIMEOUT_SECS = 60
 class Machine:
     """Starts programs and relays, and stops them when it is closed. Their logs stay in its directory."""
 
-    def __init__(self, directory: Path, planted: str | None) -> None:
+    def __init__(self, directory: Path, planted: str | None, has_clocks: bool = True) -> None:
         self.directory = directory
         self._planted = planted
+        self._has_clocks = has_clocks
         self._processes: list[subprocess.Popen[str]] = []
         self._members: list[testbed.Member] = []
         self._relays: list[testbed.Relay] = []
@@ -83,7 +84,7 @@ class Machine:
         environment = {"TMPDIR": str(self.directory)}
         if self._planted:
             environment["KEYSTEAD_FAILPOINT"] = self._planted
-        if FAKETIME:
+        if FAKETIME and self._has_clocks:
             clock = self.directory / f"{name}.clock"
             if not clock.exists():
                 self.set_clock(name, "+0")
@@ -104,11 +105,13 @@ def run(command: list[str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=2 * TIMEOUT_SECS)
 
 
-def http(port: int, path: str, body: str | None = None, ip: str = "127.0.0.1") -> tuple[int, str]:
+def http(
+    port: int, path: str, body: str | None = None, ip: str = "127.0.0.1", headers: dict[str, str] | None = None
+) -> tuple[int, str]:
     """Returns the status and the body, or the status 0 if there was no response."""
     with contextlib.closing(HTTPConnection(ip, port, timeout=TIMEOUT_SECS)) as connection:
         try:
-            connection.request("POST" if body else "GET", path, body)
+            connection.request("POST" if body else "GET", path, body, headers or {})
             response = connection.getresponse()
             return response.status, response.read().decode()
         except (OSError, HTTPException) as error:
