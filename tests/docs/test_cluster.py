@@ -35,7 +35,8 @@ def test_the_page_has_the_commands_of_the_readme() -> None:
 
 def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(site: Site) -> None:
     site.follow(SECTIONS["Set up a secure cluster"])
-    site.follow(SECTIONS["Create a user for an application"])
+    creation, release = SECTIONS["Create a user for an application"].split("3. The application keeps its lock")
+    site.follow(creation)
     hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
     until(lambda: all(site.metric(START, host) for host in hosts))
     before = {host: site.metric(START, host) for host in hosts}
@@ -50,8 +51,7 @@ def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(s
         assert all(after[labels] > start for labels, start in before[host].items())
 
     site.network.unplug("10.0.0.3")
-    replacement, release = SECTIONS["Replace a dead member"].split("The application has held its lock")
-    site.follow(replacement)
+    site.follow(sections("disaster-recovery.md")["Replace a member"])
     until(lambda: site.voters() == {"m1", "m2", "m4"})
     # A write on a connection to the dead host would have an unknown outcome.
     until(lambda: not site.run("ss -H --tcp state established dst 10.0.0.3"))

@@ -30,6 +30,10 @@ def wait_for_success(site: Site, command: str) -> None:
     until(lambda: site.run(f"{command} &> /dev/null && echo done") == "done\n")
 
 
+def wait_for_voter(site: Site, member: str) -> None:
+    until(lambda: member in site.voters())
+
+
 def check_the_result(site: Site, members: set[str]) -> None:
     until(lambda: site.voters() == members)
     wait_for_success(site, f"{ADMIN} status")
@@ -39,7 +43,7 @@ def check_the_result(site: Site, members: set[str]) -> None:
 
 def test_a_lost_member_is_replaced(cluster: Site) -> None:
     cluster.lose("10.0.0.3")
-    cluster.follow(SECTIONS["One member is lost"])
+    cluster.follow(SECTIONS["Replace a member"])
     check_the_result(cluster, {"m1", "m2", "m4"})
 
 
@@ -47,10 +51,12 @@ def test_a_cluster_without_a_quorum_is_recovered_from_its_last_member(cluster: S
     # A linearizable read, so that the survivor has the writes.
     wait_for_success(cluster, f"{ADMIN} --endpoints 10.0.0.1:2379 get greeting")
     cluster.lose("10.0.0.2", "10.0.0.3")
-    procedure = steps("Quorum is lost")
-    cluster.follow("".join(procedure[:5]))
-    until(lambda: cluster.voters() == {"m1", "m4"})
-    cluster.follow("".join(procedure[5:]))
+    cluster.follow(SECTIONS["Quorum is lost"])
+    for old, new in ((2, 4), (3, 5)):
+        host = f"10.0.0.{old}"
+        cluster.run(f"keystead cert member cluster {host} --replace m{old} && scp -r cluster/m{new} {host}:")
+        cluster.background(f"keystead serve --config-file m{new}/keystead.yaml 2> log", host)
+        wait_for_voter(cluster, f"m{new}")
     check_the_result(cluster, {"m1", "m4", "m5"})
 
 
