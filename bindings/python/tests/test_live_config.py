@@ -2,6 +2,8 @@
 
 import asyncio
 import gc
+import pickle
+import sys
 import threading
 from typing import Any
 
@@ -84,6 +86,26 @@ def test_a_callback_gets_each_good_change_and_keeps_its_configuration_alive(othe
     for value in ("5", "many", "6"):
         other.put("workers", value)
     until(lambda: seen == [5, 6], "callbacks")
+
+
+def test_an_exit_in_the_parser_or_the_callback_does_not_freeze_the_value(other: keystead.Client) -> None:
+    def parse(value: bytes) -> int:
+        return int(value) if value.isdigit() else sys.exit("expected by this test")
+
+    other.put("workers", "many")
+    # On the caller's thread, it may be the exit of a SIGTERM handler.
+    with pytest.raises(SystemExit):
+        other.config("workers", parse, default=1)
+    other.put("workers", "4")
+    with other.config("workers", parse, on_change=sys.exit) as config:
+        for value, expected in (("5", (5, None)), ("many", (5, keystead.InvalidArgument)), ("6", (6, None))):
+            other.put("workers", value)
+            until(lambda expected=expected: state(config) == expected, value)
+
+
+def test_pickling_a_configuration_fails_with_advice(other: keystead.Client) -> None:
+    with other.config("workers", int, default=1) as config, pytest.raises(TypeError, match="pass the client"):
+        pickle.dumps(config)
 
 
 def test_a_dropped_configuration_ends_its_thread(other: keystead.Client) -> None:

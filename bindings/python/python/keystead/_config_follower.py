@@ -9,9 +9,9 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NoReturn
 
-from . import _background, _forks, _green, _log
+from . import _background, _forks, _green, _log, _pickling
 from ._cache import CacheSubscription
 from ._errors import Closed, InvalidArgument, KeysteadError, NotFound, Unavailable
 from ._native import forks
@@ -89,7 +89,8 @@ class Follower:
                 if loaded is not None:
                     loaded.set()
                 if is_new and not self.closed:
-                    self.on_change(self.state[0])
+                    with contextlib.suppress(*_local_exits()):
+                        self.on_change(self.state[0])
         # A green thread survives a fork, and its end is not that of the child's configuration.
         if process == forks():
             self.on_end()
@@ -112,7 +113,7 @@ class Follower:
             raise NotFound(f"{self.name} does not exist")
         try:
             return self._parse(stored)
-        except Exception as cause:
+        except (Exception, *_local_exits()) as cause:
             # Only the cause has the parser's message, which may quote a secret.
             raise InvalidArgument(f"{self.name} is invalid: {type(cause).__name__}") from cause
 
@@ -169,6 +170,14 @@ class Follower:
         self.closed = True
         if self._cache is not None:
             self._cache.close()
+
+    def __reduce__(self) -> NoReturn:
+        _pickling.refuse("a live configuration", self)
+
+
+def _local_exits() -> tuple[type[SystemExit], ...]:
+    """On the follower's thread, `sys.exit` would only freeze the value. Elsewhere it may come from a signal handler."""
+    return (SystemExit,) if threading.current_thread().name == NAME else ()
 
 
 def _in_background(work: Callable[[], None]) -> None:

@@ -94,7 +94,7 @@ def pickled_as_call(method: Callable[..., PickledAsCall]) -> Callable[..., Pickl
     return make
 
 
-def _refuse(what: str, _: object) -> NoReturn:
+def refuse(what: str, _: object) -> NoReturn:
     raise TypeError(f"cannot pickle {what}, which belongs to this process: pass the client, and open one there")
 
 
@@ -107,4 +107,4 @@ for _kind, _what in {
     "Session": "a session",
     "Watcher": "a watch",
 }.items():
-    copyreg.pickle(getattr(_native, _kind), functools.partial(_refuse, _what))
+    copyreg.pickle(getattr(_native, _kind), functools.partial(refuse, _what))
