@@ -186,22 +186,21 @@ class TimeLimit(BaseException):
 
 
 @contextlib.contextmanager
-def interrupted():
-    """Expects a signal handler to end the block, which must wait."""
-
-    def expire(*_):
-        raise TimeLimit
-
-    previous = signal.signal(signal.SIGUSR1, expire)
+def signalled(handler):
+    """Runs a signal handler during the block, which must wait."""
+    previous = signal.signal(signal.SIGUSR1, lambda *_: handler())
     timer = threading.Timer(0.2, signal.raise_signal, [signal.SIGUSR1])
     try:
-        with pytest.raises(TimeLimit):
-            timer.start()
-            yield
+        timer.start()
+        yield
     finally:
         timer.cancel()
         timer.join()
         signal.signal(signal.SIGUSR1, previous)
+
+
+def expire():
+    raise TimeLimit
 
 
 @pytest.mark.parametrize("step", ["lock", "unlock"])
@@ -214,10 +213,29 @@ def test_a_lock_that_is_interrupted_before_its_response_leaves_no_key(pausable, 
         guard = lock.lock() if step == "unlock" else None
         before = client.put("k", "v").header.revision
         pausable.pause()
-        with interrupted():
+        with pytest.raises(TimeLimit), signalled(expire):
             guard.unlock() if guard else lock.lock()
         pausable.resume()
         until(lambda: (read := client.range(prefix="x/")).header.revision > before and not read.kvs, "removal")
+
+
+def test_an_unlock_completes_while_a_signal_handler_waits_for_its_lock(pausable):
+    def take_over():
+        pausable.start()
+        guards.append(lock.lock(timeout=60))
+
+    with keystead.Client(pausable.endpoint, deadline=60) as client:
+        session = client.session(600)
+        lock = client.lock("x", session=session)
+        guards = [client.with_options(deadline=2).lock("x", session=session).lock()]
+        warm_up(client)
+        pausable.kill()
+        # Now the client has no connection, so the unlock cannot be sent before the signal.
+        with pytest.raises(keystead.KeysteadError):
+            client.with_options(deadline=0.1).get("k")
+        with signalled(take_over), contextlib.suppress(keystead.DeadlineExceeded, keystead.Unavailable):
+            guards[0].unlock()
+        assert [guard.held for guard in guards] == [False, True]
 
 
 def test_a_lock_and_an_unlock_outlast_the_loss_of_their_requests(own_member):

@@ -246,7 +246,7 @@ impl Guard {
         }
         self.ownership.end();
         let entry = self.entry.clone();
-        entry.session.cancel_postponed(entry.create_revision);
+        drop(entry.session.take_postponed(entry.create_revision));
         Some(entry)
     }
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::DeleteRangeRequest;
 use keystead_proto::mvccpb::KeyValue;
-use scopeguard::ScopeGuard;
-use tokio::time::sleep;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout_at};
 use tonic::Code;
 
 use super::value::stated_permits;
@@ -18,6 +18,7 @@ use super::wait::until_any_deleted;
 use crate::backoff::ATTEMPTS;
 use crate::channel::rpc;
 use crate::client::Client;
+use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
@@ -205,28 +206,46 @@ impl QueueEntry {
     }
 
     /// Like [`QueueEntry::release_in_background`], but makes the first attempt on a waiting thread.
-    /// If that fails or the future is dropped, the session's task takes over.
+    /// The session's task takes over if that fails, is dropped or reaches its deadline. So the
+    /// release also completes while the thread runs a signal handler, which may wait for this lock.
     pub(super) async fn release_on_this_thread(
         self,
         report: impl FnOnce(Result<bool>) + Send + 'static,
     ) {
-        let client = self.client.clone().for_waiting_thread();
-        let entry = scopeguard::guard(self, |entry| entry.release_in_background(drop));
-        let response = client.txn(entry.release_txn()).await;
-        let entry = ScopeGuard::into_inner(entry);
-
-        match response {
-            Ok(done) => {
-                entry.forget();
-                report(Ok(done.succeeded));
-            }
-            Err(error) => {
-                let may_have_removed = error.outcome == Outcome::Unknown;
-                entry.release_in_background(move |outcome| {
-                    report(outcome.map(|existed| existed || may_have_removed));
-                });
+        let (client, txn) = (self.client.clone().for_waiting_thread(), self.release_txn());
+        let (session, id) = (self.session.clone(), self.create_revision);
+        let deadline = deadline::after(client.call_options().deadline);
+        let (respond, response) = oneshot::channel();
+        session.postpone(id, async move {
+            let first = timeout_at(deadline, response).await.ok();
+            report(self.finish_release(first.and_then(|it| it.ok())).await);
+        });
+        scopeguard::defer! {
+            if let Some(finish) = session.take_postponed(id) {
+                session.run(finish);
             }
         }
+
+        let first = client.txn(txn).await.map(|done| done.succeeded);
+        let is_released = first.is_ok();
+        let _ = respond.send(first);
+        if is_released && let Some(finish) = session.take_postponed(id) {
+            finish.await;
+        }
+    }
+
+    /// Like [`QueueEntry::release`], after a first attempt. `None` if that was abandoned.
+    async fn finish_release(self, first: Option<Result<bool>>) -> Result<bool> {
+        let may_have_removed = match first {
+            Some(Ok(existed)) => {
+                self.forget();
+                return Ok(existed);
+            }
+            Some(Err(error)) => error.outcome == Outcome::Unknown,
+            None => true,
+        };
+        // Boxed, so that the usual release does not allocate the memory of a second request.
+        Ok(Box::pin(self.release()).await? || may_have_removed)
     }
 
     /// Deletes the entry, but not a later key of the same name. So it is safe to repeat.

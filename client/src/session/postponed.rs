@@ -1,5 +1,6 @@
-//! Jobs of a session that are usually cancelled before they are needed, such as the watch of a
-//! lock's key. One timer starts them all, so a short hold does not wake the I/O thread.
+//! Jobs of a session that are usually taken back before they are needed: the watch of a lock's key,
+//! and the retry of its release. One timer starts them all, so a short hold does not wake the I/O
+//! thread.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

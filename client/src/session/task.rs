@@ -134,9 +134,9 @@ impl SessionHandle {
         }
     }
 
-    /// Drops a postponed job unless it has started.
-    pub(crate) fn cancel_postponed(&self, id: i64) {
-        drop(self.postponed.take(id));
+    /// Takes a postponed job back, unless it has started.
+    pub(crate) fn take_postponed(&self, id: i64) -> Option<Job> {
+        self.postponed.take(id)
     }
 
     /// # Errors
