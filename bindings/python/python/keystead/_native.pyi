@@ -29,50 +29,72 @@ class Lock:
     """The native half of a lock."""
 
     @property
-    def name(self) -> bytes: ...
-    def lock(self, timeout: Duration | None) -> Call: ...
-    def try_lock(self) -> Call: ...
+    def name(self) -> bytes:
+        """The name, without the client's namespace."""
+    def lock(self, timeout: Duration | None) -> Call:
+        """Waits for the lock and takes it. The call returns a `Guard`."""
+    def try_lock(self) -> Call:
+        """Takes the lock if it is free. The call returns a `Guard` or None."""
 
 @final
 class RwLock:
     """The native half of a reader-writer lock."""
 
     @property
-    def name(self) -> bytes: ...
-    def read(self, timeout: Duration | None) -> Call: ...
-    def try_read(self) -> Call: ...
-    def write(self, timeout: Duration | None) -> Call: ...
-    def try_write(self) -> Call: ...
+    def name(self) -> bytes:
+        """The name, without the client's namespace."""
+    def read(self, timeout: Duration | None) -> Call:
+        """Waits for the lock and takes it for reading. The call returns a `Guard`."""
+    def try_read(self) -> Call:
+        """Takes the lock for reading if that needs no wait. The call returns a `Guard` or None."""
+    def write(self, timeout: Duration | None) -> Call:
+        """Waits for the lock and takes it for writing. The call returns a `Guard`."""
+    def try_write(self) -> Call:
+        """Takes the lock for writing if it is free. The call returns a `Guard` or None."""
 
 @final
 class Semaphore:
     """The native half of a semaphore."""
 
     @property
-    def name(self) -> bytes: ...
-    def acquire(self, timeout: Duration | None) -> Call: ...
-    def try_acquire(self) -> Call: ...
+    def name(self) -> bytes:
+        """The name, without the client's namespace."""
+    def acquire(self, timeout: Duration | None) -> Call:
+        """Waits for a permit and takes it. The call returns a `Guard`."""
+    def try_acquire(self) -> Call:
+        """Takes a permit if one is free. The call returns a `Guard` or None."""
 
 @final
 class Guard:
     """The native half of a guard."""
 
     @property
-    def fencing_token(self) -> int: ...
+    def fencing_token(self) -> int:
+        """A number that is higher for each later holder."""
     @property
-    def key(self) -> bytes: ...
+    def key(self) -> bytes:
+        """The key that represents the lock."""
     @property
-    def lease(self) -> int: ...
+    def lease(self) -> int:
+        """The id of the lease that the key is attached to."""
     @property
-    def state(self) -> tuple[str, str | None]: ...
+    def state(self) -> tuple[str, str | None]:
+        """The fields of a `State`, according to the local clock."""
     @property
-    def released(self) -> bool: ...
-    def check(self) -> None: ...
-    def lost(self, timeout: Duration | None) -> Call: ...
-    def put(self, key: Data, value: Data, lease: object, prev_kv: bool) -> Call: ...
-    def txn(self, when: list[Compare], then: list[Op], otherwise: list[Op]) -> Call: ...
-    def release(self) -> Call: ...
-    def release_in_background(self) -> None: ...
+    def released(self) -> bool:
+        """Whether this process has released it."""
+    def check(self) -> None:
+        """Raises `LockLost` if it is no longer held, according to the local clock."""
+    def lost(self, timeout: Duration | None) -> Call:
+        """Waits until it is lost or released. The call returns the cause."""
+    def put(self, key: Data, value: Data, lease: object, prev_kv: bool) -> Call:
+        """Writes one key if the lock is still held. The call returns a `PutResult`."""
+    def txn(self, when: list[Compare], then: list[Op], otherwise: list[Op]) -> Call:
+        """Runs a transaction if the lock is still held. The call returns a `TxnResult`."""
+    def release(self) -> Call:
+        """Releases the lock. If the call is cancelled or dropped, the release continues in the background."""
+    def release_in_background(self) -> None:
+        """Releases the lock without waiting. Releasing it again does nothing."""
 
 @final
 class Loop:
