@@ -34,6 +34,14 @@ def wait_for_voter(site: Site, member: str) -> None:
     until(lambda: member in site.voters())
 
 
+def start_standby(site: Site, hosts: list[str]) -> None:
+    site.run(f"keystead cert standby cluster dr {' '.join(hosts)}")
+    for number, host in enumerate(hosts, start=1):
+        site.run(f"scp -r cluster/dr-{number} {host}:")
+        site.background(f"keystead serve --config-file dr-{number}/keystead.yaml 2> log", host)
+    until(lambda: "before" in site.run("keystead --profile cluster/dr get app/key --consistency s"))
+
+
 def check_the_result(site: Site, members: set[str]) -> None:
     until(lambda: site.voters() == members)
     wait_for_success(site, f"{ADMIN} status")
@@ -70,12 +78,7 @@ def test_a_lost_cluster_is_restored_at_new_addresses(cluster: Site) -> None:
 
 
 def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
-    standbys = HOSTS[-3:]
-    cluster.run(f"keystead cert standby cluster dr {' '.join(standbys)}")
-    for number, host in enumerate(standbys, start=1):
-        cluster.run(f"scp -r cluster/dr-{number} {host}:")
-        cluster.background(f"keystead serve --config-file dr-{number}/keystead.yaml 2> log", host)
-    until(lambda: "before" in cluster.run("keystead --profile cluster/dr get app/key --consistency s"))
+    start_standby(cluster, HOSTS[-3:])
     cluster.lose(*HOSTS[:3])
     procedure = steps("The site is lost")
     cluster.follow("".join(procedure[:3]))
@@ -88,6 +91,17 @@ def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
     check_the_result(cluster, {"m4", "m5", "m6"})
     assert cluster.run(f"{ADMIN} get app/during") == "app/during\nfailover\n"
     until(lambda: "Role: standby" in cluster.run("keystead --profile cluster/dr standby status"))
+
+
+def test_a_split_brain_is_resolved_for_the_promoted_site(cluster: Site) -> None:
+    start_standby(cluster, ["10.0.0.11"])
+    wait_for_success(cluster, "keystead --profile cluster/dr standby promote --force")
+    assert cluster.run(f"{ADMIN} put app/key abandoned") == "OK\n"
+    cluster.follow(SECTIONS["Resolve a split brain"])
+    cluster.lose(*HOSTS[:3])
+    cluster.follow("".join(steps("The site is lost")[3:5]))
+    wait_for_success(cluster, "keystead --profile cluster/dr status")
+    check_the_result(cluster, {"m4", "m5", "m6"})
 
 
 def test_a_lost_cluster_is_restored_from_its_backup(cluster: Site) -> None:
