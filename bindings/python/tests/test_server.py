@@ -364,6 +364,7 @@ def test_client_and_async_client_accept_the_options_of_their_classes(server: Ser
     [
         "--listen-client-urls=http://127.0.0.1:{port}",
         "--listen-client-urls http://0.0.0.0:{port}",
+        "--listen-client-urls=http://127.0.0.1:0,http://127.0.0.1:{port}",
         "--listen-client-urls=http://127.0.0.1:{other} -listen-client-urls=http://127.0.0.1:{port},http://127.0.0.1:{other}",
     ],
 )
@@ -371,6 +372,12 @@ def test_the_endpoint_is_the_one_that_the_arguments_choose(arguments: str) -> No
     port = free_port()
     with Server(arguments=arguments.format(port=port, other=free_port()).split()) as server, server.client() as client:
         assert [server.endpoint] == client.sync_endpoints() == [f"http://127.0.0.1:{port}"]
+
+
+def test_the_endpoint_may_be_a_unix_socket(tmp_path: Path) -> None:
+    url = f"unix://{tmp_path}/s"
+    with Server(arguments=[f"--listen-client-urls={url}"]) as server, server.client() as client:
+        assert (server.endpoint, client.get("key")) == (url, None)
 
 
 def test_a_port_that_only_the_member_would_know_is_refused() -> None:

@@ -7,16 +7,16 @@ const FLAG: &str = "listen-client-urls";
 /// The URL at which this host reaches the member, if the arguments choose one.
 ///
 /// # Errors
-/// They choose port 0, so only the member would know its address.
+/// They choose only port 0, so only the member would know its address.
 pub(super) fn chosen_url(arguments: &[String]) -> io::Result<Option<String>> {
-    let Some(first) = last_value(arguments).and_then(|it| it.split(',').next()) else {
+    let Some(urls) = last_value(arguments) else {
         return Ok(None);
     };
-    let url = first.trim();
-    if url.starts_with("http") && url.ends_with(":0") {
+    let is_known = |url: &&str| !(url.starts_with("http") && url.ends_with(":0"));
+    let Some(url) = urls.split(',').map(str::trim).find(is_known) else {
         let advice = format!("--{FLAG} must not have port 0; omit the flag to get a free port");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, advice));
-    }
+    };
     let url = url.replace("://0.0.0.0:", "://127.0.0.1:");
     Ok(Some(url.replace("://[::]:", "://[::1]:")))
 }

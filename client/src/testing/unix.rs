@@ -45,7 +45,7 @@ pub struct Launcher {
     process: Option<Process>,
     endpoint: String,
     /// The port of `endpoint`, unless the arguments have chosen one.
-    _client: ReservedPort,
+    client: ReservedPort,
     peer: ReservedPort,
     data: PathBuf,
     log: File,
@@ -74,7 +74,7 @@ impl Launcher {
         Ok(Launcher {
             process: None,
             endpoint: chosen_url(&options.arguments)?.unwrap_or_else(|| url(client.port)),
-            _client: client,
+            client,
             peer: ReservedPort::new()?,
             data: directory.unwrap_or_else(|| run.path().join("data")),
             log,
@@ -169,7 +169,12 @@ impl Launcher {
     }
 
     fn command(&self, program: &Path, options: &ServerOptions) -> io::Result<Command> {
-        let (client, peer) = (&self.endpoint, url(self.peer.port));
+        // The path of a Unix socket cannot be advertised.
+        let client = match self.endpoint.starts_with("unix") {
+            true => url(self.client.port),
+            false => self.endpoint(),
+        };
+        let peer = url(self.peer.port);
         let mut command = Command::new(program);
         if program.file_name().is_none_or(|name| name != "etcd") {
             command.args(["serve", "--stop-with-stdin"]);
