@@ -62,8 +62,17 @@ impl Member {
                 Err(Problem::NotPrimary)
             }
             _ => {
-                self.check_cluster(status.cluster_id)?;
+                // A restore at a promoted site changes the cluster id, and keeps the clients.
+                let (is_held, same_id) = (self.is_held(), self.check_cluster(status.cluster_id));
+                if is_held || same_id.is_err() {
+                    self.remember_revision(status.revision).await;
+                }
+
                 let mut progress = self.progress.lock();
+                if is_held {
+                    progress.observe_unreachable(status.revision);
+                }
+                same_id?;
                 progress.source_term = progress.source_term.max(status.term);
                 Ok(status)
             }
@@ -89,8 +98,8 @@ impl Member {
         }
     }
 
-    /// Stores how far the source has got beyond a standby that is held, so that a forced promotion
-    /// passes that revision even after a restart. A failure is left to the next call.
+    /// Stores how far the source has got beyond a standby that cannot follow it, so that a forced
+    /// promotion passes that revision even after a restart. A failure is left to the next call.
     pub(crate) async fn remember_revision(&self, revision: i64) {
         let (own, stored) = (
             self.standby.place().revision,

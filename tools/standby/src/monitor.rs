@@ -80,9 +80,6 @@ async fn poll_source(member: &Member) -> Option<Problem> {
         // The source has continued. If this fails, the next round tries again.
         member.standby.forget_promotion(own).await.ok();
     }
-    if member.is_held() {
-        member.remember_revision(status.revision).await;
-    }
     // Another cluster has newer revisions, so reaching the source's does not end the lag.
     if let Some(other) = status.other_successor(own) {
         return Some(Problem::SwitchedOver(other.client_urls.join(",")));

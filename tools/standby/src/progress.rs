@@ -72,6 +72,11 @@ impl Progress {
         }
     }
 
+    /// Notes a revision of the source that this member will not reach.
+    pub(crate) fn observe_unreachable(&mut self, revision: i64) {
+        self.source_revision = self.source_revision.max(revision);
+    }
+
     /// Notes that this member has `revision`.
     pub(crate) fn reach(&mut self, revision: i64) {
         if self.source_revision > 0 {

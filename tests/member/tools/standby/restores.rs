@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keystead_client::Compact;
-use keystead_tests::{Kind, both_kinds, eventually, keep_alive};
+use keystead_tests::{Kind, both_kinds, eventually, keep_alive, metric};
 
 use super::site::{Site, put};
 
@@ -77,6 +77,36 @@ async fn a_standby_remembers_that_its_source_has_lost_data_until_an_operator_dec
         standby.refuses(&["promote"], "keeps data").await;
         assert_eq!(standby.succeed(0, &["resume"]).await["resumed"], true);
         standby.reached(revision).await;
+    }
+}
+
+#[tokio::test]
+async fn a_forced_promotion_passes_a_source_that_was_restored_under_another_cluster_id() {
+    for is_held in [false, true] {
+        let (mut source, mut restored) = (Site::keystead(1).await, Site::keystead(1).await);
+        let mut standby = source.standby(1).await;
+        let file = source.save().await;
+        standby.reached(put(&source.client(), "k", "v").await).await;
+        if is_held {
+            source.restore(&file, &[]).await;
+            standby.reports("keeps its data").await;
+        }
+        source.kill();
+
+        let bump = ["--bump-to-revision=5000000000"];
+        restored.restore(&file, &bump).await;
+        let lost = put(&restored.client(), "k", "lost").await;
+        standby.follow(&restored.endpoints());
+        let problem = if is_held { "its data" } else { "its id" };
+        standby.reports(problem).await;
+        let address = standby.cluster.members()[0].address();
+        let has_stored = async || metric(address, "keystead_cluster_format").await >= 7.0;
+        eventually("format 7", async || has_stored().await.then_some(())).await;
+
+        restored.kill();
+        standby.launch();
+        standby.succeed(0, &["promote", "--force"]).await;
+        assert!(put(&standby.client(), "k", "w").await > lost, "{is_held}");
     }
 }
 
