@@ -89,7 +89,8 @@ class Follower:
                 if loaded is not None:
                     loaded.set()
                 if is_new and not self.closed:
-                    with contextlib.suppress(*_local_exits()):
+                    # A failure has been logged.
+                    with contextlib.suppress(*_failures()):
                         self.on_change(self.state[0])
         # A green thread survives a fork, and its end is not that of the child's configuration.
         if process == forks():
@@ -113,7 +114,7 @@ class Follower:
             raise NotFound(f"{self.name} does not exist")
         try:
             return self._parse(stored)
-        except (Exception, *_local_exits()) as cause:
+        except _failures() as cause:
             # Only the cause has the parser's message, which may quote a secret.
             raise InvalidArgument(f"{self.name} is invalid: {type(cause).__name__}") from cause
 
@@ -175,9 +176,12 @@ class Follower:
         _pickling.refuse("a live configuration", self)
 
 
-def _local_exits() -> tuple[type[SystemExit], ...]:
-    """On the follower's thread, `sys.exit` would only freeze the value. Elsewhere it may come from a signal handler."""
-    return (SystemExit,) if threading.current_thread().name == NAME else ()
+def _failures() -> tuple[type[BaseException], ...]:
+    """What a parser or callback may raise without ending the updates.
+
+    On the follower's thread, `sys.exit` would only freeze the value. Elsewhere it may come from a signal handler.
+    """
+    return (Exception, SystemExit) if threading.current_thread().name == NAME else (Exception,)
 
 
 def _in_background(work: Callable[[], None]) -> None:
