@@ -202,6 +202,11 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
             let written = manual.run(&described);
             return written.map_or_else(|failure| failure.report(&[]), |()| ExitCode::SUCCESS);
         }
+        Command::Import(ref import) => {
+            if let Err(failure) = import.check_private_key(&args) {
+                return failure.report(&[]);
+            }
+        }
         _ => {}
     }
     // Endpoints from DNS or a profile are not added here, because the error already names them.
@@ -246,9 +251,6 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         }
         command => command,
     };
-    if let Command::Import(import) = &command {
-        import.check_private_key(&globals)?;
-    }
     let context = Context::new(globals).await?;
     match command {
         Command::Get(get) => get.run(context).await,

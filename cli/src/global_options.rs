@@ -156,12 +156,6 @@ impl GlobalOptions {
         }
     }
 
-    /// The value of `--key`, unless it comes from the environment.
-    pub fn explicit_key(&self) -> Option<&str> {
-        let is_explicit = self.sources.get("key") == Some(&ValueSource::CommandLine);
-        self.key.as_deref().filter(|_| is_explicit)
-    }
-
     /// Uses this profile, as if it had been specified with `--profile`.
     pub fn choose_profile(&mut self, directory: PathBuf) {
         self.profile = Some(directory);

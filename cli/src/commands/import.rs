@@ -1,6 +1,6 @@
 //! `import`: writes the keys of a configuration file or an export.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, Read};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -14,7 +14,6 @@ use keystead_history::{self as history, File, Format};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
-use crate::global_options::GlobalOptions;
 use crate::terminal::notice;
 
 /// Imports a configuration file or an export: writes the keys that differ, in one revision if they
@@ -51,18 +50,23 @@ pub struct Import {
 
 impl Import {
     /// Refuses a `--key` that belongs to a certificate, but was evidently meant as `--to-key`.
-    /// Without TLS nothing would read it, and the file would be flattened instead.
-    pub fn check_private_key(&self, globals: &GlobalOptions) -> Result<()> {
-        let has_target = self.to_key.is_some() || self.prefix.is_some();
-        match globals.explicit_key().map(Path::new) {
-            Some(key) if !has_target && is_no_private_key(key) => {
-                Err(CommandError::arguments(format!(
-                    "with --cert or ETCDCTL_CERT, --key is a file with a private key, which {} is not; \
+    /// Without TLS or before a second `--key`, nothing would read it, and the file would be
+    /// flattened instead.
+    pub fn check_private_key(&self, args: &[OsString]) -> Result<()> {
+        if self.to_key.is_some() || self.prefix.is_some() {
+            return Ok(());
+        }
+        let mut keys = key_options(args).filter_map(|(index, rest)| match rest {
+            [] => args.get(index + 1).map(Path::new),
+            [_, value @ ..] => Some(Path::new(OsStr::from_bytes(value))),
+        });
+        match keys.find(|key| is_no_private_key(key)) {
+            Some(key) => Err(CommandError::arguments(format!(
+                "with --cert or ETCDCTL_CERT, --key is a file with a private key, which {} is not; \
                  --to-key KEY stores a file whole",
-                    key.display()
-                )))
-            }
-            _ => Ok(()),
+                key.display()
+            ))),
+            None => Ok(()),
         }
     }
 
@@ -121,11 +125,7 @@ fn is_no_private_key(path: &Path) -> bool {
 /// returns whether it did. The global `--key` is the private key of `--cert`, and is an error unless
 /// both stand on the same side of the command's name, so no valid line changes its meaning.
 pub fn expand_key(program: Command, args: &mut [OsString], error: &clap::Error) -> bool {
-    let keys = args.iter().enumerate().filter_map(|(index, arg)| {
-        let rest = arg.as_bytes().strip_prefix(b"--key")?;
-        let expanded = OsString::from_vec([b"--to-key", rest].concat());
-        matches!(rest, [] | [b'=', ..]).then_some((index, expanded))
-    });
+    let keys = key_options(args).map(|(index, rest)| (index, [b"--to-key", rest].concat()));
     let mut keys = Vec::from_iter(keys);
     let Some((index, expanded)) = keys.pop() else {
         return false;
@@ -139,7 +139,15 @@ pub fn expand_key(program: Command, args: &mut [OsString], error: &clap::Error) 
         it.subcommand_name() == Some("import") && !(it.contains_id("cert") && keys.is_empty())
     });
     if is_target {
-        args[index] = expanded;
+        args[index] = OsString::from_vec(expanded);
     }
     is_target
+}
+
+/// The index of each `--key`, and the rest of that argument: nothing, or `=VALUE`.
+fn key_options(args: &[OsString]) -> impl Iterator<Item = (usize, &[u8])> {
+    args.iter().enumerate().filter_map(|(index, arg)| {
+        let rest = arg.as_bytes().strip_prefix(b"--key")?;
+        matches!(rest, [] | [b'=', ..]).then_some((index, rest))
+    })
 }

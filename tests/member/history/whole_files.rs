@@ -77,6 +77,13 @@ async fn with_a_certificate_the_key_option_is_its_private_key() {
     }
     let report = cluster.run(&format!("{identity} {import} --key app/both"));
     assert!(report.starts_with("create  app/both\n"), "{report}");
-    let refusal = cluster.try_run(&format!("{import} {cert} --key app/three"));
-    assert!(refusal.expect_err("no such file").contains("--to-key"));
+    for options in [
+        format!("{cert} --key app/three"),
+        format!("{identity} --key app/three"),
+        format!("--key app/three {identity}"),
+        format!("--key=app/three {identity}"),
+    ] {
+        let refusal = cluster.try_run(&format!("{import} {options}"));
+        assert!(refusal.expect_err(&options).contains("--to-key"));
+    }
 }

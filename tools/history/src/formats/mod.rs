@@ -215,7 +215,7 @@ fn json_or_yaml(text: &str, syntax: Option<Format>) -> Result<Node, Error> {
     };
     parsed.map_err(|error| {
         Error::Unusable(format!(
-            "{error}; the file was read as {guess}, and --format selects another format"
+            "{error}; the file was read as {guess}; --format selects another format, and --key KEY stores any file whole"
         ))
     })
 }

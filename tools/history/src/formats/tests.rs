@@ -125,6 +125,7 @@ fn a_refusal_has_its_cause_and_line_but_no_value() {
         ("a.toml", &format!("{0}b = {{{0}b = 1}}", "a.".repeat(50)), "80 levels"),
         ("a.yml", "a:\n\tb: 1", "not tabs"),
         ("a.toml", "a\u{a0}= 1", "no-break space"),
+        ("a.conf", "server {\n    listen 80;\n}", "--key KEY"),
         ("a.json", "```json\n{}\n```", "Markdown"),
         ("a.json", &repeated, "exceed 64 MiB"),
     ];
@@ -158,7 +159,8 @@ fn a_whole_file_is_validated_by_the_rules_of_its_format() {
         ("a.yml", "k/", "a: 1", Err("a whole key")),
         ("a.yml", "k.properties", "a: 1", Err("different extensions")),
         ("a.conf", "k.json", "a: 1", Err("line 1: ")),
-        ("-", "k", "a: b: c", Ok(0)),
+        ("a.yml.tmpl", "k.yml.tmpl", "a: b: c", Err("`import - --key KEY < FILE`")),
+        ("-", "k.yml.tmpl", "a: b: c", Ok(0)),
         ("a.xml", "k.xml", "\u{feff}<a>", Ok(0)),
         ("a.ini", "k", "", Err("empty")),
     ];

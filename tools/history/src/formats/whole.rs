@@ -31,8 +31,15 @@ pub fn read_whole_file(
         return refuse("the file is too large for one key");
     }
     let key_name = String::from_utf8_lossy(&key).to_ascii_lowercase();
+    let is_guess = format.is_none() && last_format(name).or(last_format(&key_name)).is_none();
     let format = format.map_or_else(|| format_of(name, &key_name), |it| Ok(Some(it)))?;
     let warnings = match format {
+        // An inner extension fits `app.yml.example`, but not `app.yml.tmpl` or `app.json.gz`.
+        Some(format) if is_guess => check_text(&bytes, format, &key_name).map_err(|error| {
+            Error::Unusable(format!(
+                "{error}; if the file's name is misleading, `import - --key KEY < FILE` stores it without validation"
+            ))
+        })?,
         Some(format) => check_text(&bytes, format, &key_name)?,
         None if bytes.is_empty() => return refuse(EMPTY),
         None => Vec::new(),
@@ -49,15 +56,17 @@ pub fn read_whole_file(
 
 /// Applications choose their parser by the key's extension, so it must not contradict the file's.
 fn format_of(name: &str, key: &str) -> Result<Option<Format>, Error> {
-    let of_key = key
-        .rsplit_once('.')
-        .and_then(|it| Format::of_extension(it.1));
-    match (Format::of_file(name), of_key) {
+    match (Format::of_file(name), last_format(key)) {
         (Some(file), Some(key)) if file != key => {
             refuse("the file and the key have different extensions; rename one, or add --format")
         }
         (of_file, of_key) => Ok(of_file.or(of_key)),
     }
+}
+
+/// The format of a name's last extension.
+fn last_format(name: &str) -> Option<Format> {
+    Format::of_extension(&name.rsplit_once('.')?.1.to_ascii_lowercase())
 }
 
 /// Decodes and validates the file, and returns the warnings.
