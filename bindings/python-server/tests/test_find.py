@@ -104,3 +104,15 @@ def test_a_missing_binary_is_an_error_that_lists_the_searched_directories(tmp_pa
     assert found.returncode == 1
     assert "the keystead binary of the package keystead-server is at none of" in found.stderr
     assert str(tmp_path / "bin/keystead") in found.stderr
+
+
+def test_several_threads_may_be_the_first_to_look_for_the_binary() -> None:
+    program = """
+import sysconfig, time
+from concurrent.futures import ThreadPoolExecutor
+find_base = sysconfig._getuserbase
+sysconfig._getuserbase = lambda: time.sleep(0.2) or find_base()
+from keystead_server import find_keystead
+list(ThreadPoolExecutor(4).map(lambda _: find_keystead(), range(4)))
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

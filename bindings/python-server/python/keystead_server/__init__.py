@@ -13,6 +13,9 @@ from pathlib import Path
 
 __all__ = ["find_keystead"]
 
+# Read under the import lock, because the first use of `sysconfig` is not thread-safe in Python 3.11.
+_FILE_NAME = "keystead" + (sysconfig.get_config_var("EXE") or "")
+
 
 def find_keystead() -> Path:
     """Returns the path of the installed `keystead` binary. Works for every way in which pip can install the package.
@@ -23,8 +26,7 @@ def find_keystead() -> Path:
     Example:
         >>> subprocess.run([find_keystead(), "--version"])
     """
-    name = "keystead" + (sysconfig.get_config_var("EXE") or "")
-    tried = list(dict.fromkeys(directory / name for directory in _script_directories()))
+    tried = list(dict.fromkeys(directory / _FILE_NAME for directory in _script_directories()))
     for path in tried:
         if path.is_file() and os.access(path, os.X_OK):
             return path
