@@ -11,6 +11,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/signalfd.h>
 #include <syslog.h>
 #include <unistd.h>
@@ -40,7 +41,7 @@ static void to_syslog(void *user, ks_log_level level, const char *message) {
 static void configure(struct service *service, ks_bytes value) {
     char *end = NULL;
     long workers = value.len > 0 ? strtol(value.data, &end, 10) : 0;
-    if (workers > 0 && end == value.data + value.len) {
+    if (workers > 0 && end + strspn(end, " \t\r\n") == value.data + value.len) {
         service->workers = workers;
     } else {
         syslog(LOG_WARNING, WORKERS_KEY " is invalid or deleted; keeping the current value");

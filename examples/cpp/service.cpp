@@ -17,10 +17,16 @@ void to_stderr(void* /*user*/, ks_log_level /*level*/, const char* message) {
     std::cerr << std::string(message) + '\n';
 }
 
+int parse_workers(const std::string& text) {
+    std::size_t end = 0;
+    const int workers = std::stoi(text, &end);
+    if (text.find_first_not_of(" \t\r\n", end) != std::string::npos) throw std::invalid_argument("not a number");
+    return workers;
+}
+
 void serve(const std::string& address, const sigset_t& stop_signals) {
     const auto client = keystead::Client::from_env({.offline_start = true});
-    const auto parse = [](const std::string& text) { return std::stoi(text); };
-    const auto workers = client.config("config/report/workers", parse, {.default_value = 1});
+    const auto workers = client.config("config/report/workers", parse_workers, {.default_value = 1});
     const auto peers = client.resolve("services/report");
     const auto registration = client.register_endpoint("services/report", {address});
 
@@ -42,7 +48,7 @@ void serve(const std::string& address, const sigset_t& stop_signals) {
 
 int main(int count, char** arguments) try {
     if (count != 2) throw std::invalid_argument("usage: service ADDRESS");
-    // Threads inherit the mask, so block the signals before any is started.
+    // Threads inherit the mask, so block the signals first: `config` and `lead` start threads too.
     sigset_t stop_signals;
     sigemptyset(&stop_signals);
     sigaddset(&stop_signals, SIGTERM);

@@ -48,7 +48,7 @@ async fn serve(client: &Client, address: &str) -> Result {
 }
 
 fn parse_workers(value: &[u8]) -> Result<u32> {
-    Ok(str::from_utf8(value)?.parse()?)
+    Ok(str::from_utf8(value)?.trim().parse()?)
 }
 
 async fn report(

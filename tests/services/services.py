@@ -134,11 +134,12 @@ class Deployment:
         self._expect_report(self.instances[0], instances=2, workers=4)
 
     def keep_the_last_good_configuration(self) -> None:
-        self._client.put(CONFIG_KEY, "8")
+        # As a file that was saved on Windows has it.
+        self._client.put(CONFIG_KEY, "8\r\n")
         self._expect_report(self.instances[0], instances=2, workers=8)
         leader = self.instances[0]
         warnings = leader.log().count(CONFIG_KEY)
-        for edit in (lambda: self._client.put(CONFIG_KEY, "many"), lambda: self._client.delete(CONFIG_KEY)):
+        for edit in (lambda: self._client.put(CONFIG_KEY, "16k"), lambda: self._client.delete(CONFIG_KEY)):
             edit()
             warnings += 1
             until("a warning with the key", lambda least=warnings: leader.log().count(CONFIG_KEY) >= least)  # type: ignore[misc]

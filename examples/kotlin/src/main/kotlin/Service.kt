@@ -25,7 +25,7 @@ object Service {
         fromEnv = true
         offlineStart = true
     }.use { client ->
-        val workers = client.config("config/report/workers", default = 1) { it.toString().toInt() }
+        val workers = client.config("config/report/workers", default = 1) { it.toString().trim().toInt() }
         val peers = client.resolve("services/report")
         client.register("services/report", Endpoint(address)).use {
             client.election("elections/report").keepLeading(address) { leadership ->
