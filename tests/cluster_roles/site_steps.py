@@ -89,6 +89,8 @@ class SiteSteps:
         """Gives up the primary, which is down, for the standby."""
         world = self.world
         world.sites.reverse()
+        # The agent may have been given a new location for a restored cluster that this standby never followed.
+        self._may_need_new_backup |= world.primary.state != "follows" and self._backup.name.endswith("+")
         world.other.state = "lost"
         self._force(world.primary.known_losses)
 
