@@ -38,8 +38,8 @@ pub struct Lineage {
     /// The log position after the last recovery. 0 if there was none.
     #[prost(uint64, tag = "6")]
     pub recovered_at: u64,
-    /// The highest revision that the source has reported while this standby was held. A forced
-    /// promotion continues above it. 0 if there is none.
+    /// The highest revision that the source has reported while this standby could not follow it. A
+    /// forced promotion continues above it. 0 if there is none.
     #[prost(int64, tag = "7")]
     pub source_revision: i64,
 }
