@@ -38,6 +38,9 @@ pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
 /// A client watches a whole queue only while the waiters ahead of it exceed the permits by at most
 /// this many. So a release wakes a bounded number of clients, however long the queue is.
 const SHORT_QUEUE: usize = 7;
+/// The session's task takes over a release this long after its deadline. By then a thread that is
+/// not held up has ejected a silent member, so the next attempt goes to another one.
+const TAKEOVER_DELAY: Duration = Duration::from_millis(500);
 
 /// A key in the queue.
 #[derive(Clone)]
@@ -206,7 +209,7 @@ impl QueueEntry {
     }
 
     /// Like [`QueueEntry::release_in_background`], but makes the first attempt on a waiting thread.
-    /// The session's task takes over if that fails, is dropped or reaches its deadline. So the
+    /// The session's task takes over if that fails, is dropped or outlasts its deadline. So the
     /// release also completes while the thread runs a signal handler, which may wait for this lock.
     pub(super) async fn release_on_this_thread(
         self,
@@ -214,10 +217,10 @@ impl QueueEntry {
     ) {
         let (client, txn) = (self.client.clone().for_waiting_thread(), self.release_txn());
         let (session, id) = (self.session.clone(), self.create_revision);
-        let deadline = deadline::after(client.call_options().deadline);
+        let takeover = deadline::after(client.call_options().deadline) + TAKEOVER_DELAY;
         let (respond, response) = oneshot::channel();
         session.postpone(id, async move {
-            let first = timeout_at(deadline, response).await.ok();
+            let first = timeout_at(takeover, response).await.ok();
             report(self.finish_release(first.and_then(|it| it.ok())).await);
         });
         scopeguard::defer! {
