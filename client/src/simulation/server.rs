@@ -1,6 +1,7 @@
 //! Serves the store over gRPC on one connection, with random delays and lost responses.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
@@ -15,6 +16,9 @@ use super::replay::trace;
 use super::store::{Refusal, Store};
 use super::{millis, one_in};
 use crate::mutex::Mutex;
+
+/// How soon a member that was cut off gets the changes that it has missed.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What all connections share.
 pub(super) struct Shared {
@@ -59,12 +63,18 @@ impl Shared {
 /// All calls run inside this future, so they stop when it is no longer polled.
 pub(super) async fn serve(shared: Arc<Shared>, host: usize, socket: DuplexStream) {
     grpc::serve(socket, u32::MAX, |rpc| {
-        call(&shared, &shared.hosts[host], rpc)
+        call(&shared, &shared.hosts[host], rpc, || false)
     })
     .await;
 }
 
-pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
+/// While the member `is_cut_off` from its peers, its watches still respond, but get no events.
+pub(super) async fn call(
+    shared: &Shared,
+    host: &Host,
+    mut stream: Rpc,
+    is_cut_off: impl Fn() -> bool,
+) -> Option<()> {
     let (method, traffic) = (stream.method.clone(), shared.traffic.clone());
     // Like renewals, the probes of a spare connection cost time and not operations.
     let weight = usize::from(!stream.headers.contains_key("keystead-spare"));
@@ -73,7 +83,7 @@ pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Optio
         trace::record(&method, data);
     });
     match stream.method.as_str() {
-        "Watch" => watches(shared, host, stream).await,
+        "Watch" => watches(shared, host, stream, is_cut_off).await,
         "LeaseKeepAlive" => loop {
             let LeaseKeepAliveRequest { id } = decode(stream.next().await?);
             stream.send(framed(&shared.write(|store| store.renew(id))))?;
@@ -121,17 +131,28 @@ fn unary(store: &mut Store, method: &str, request: Bytes) -> Result<Bytes, Refus
 }
 
 /// Serves a watch stream. The start revision of each watch moves on as it gets events.
-async fn watches(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
+async fn watches(
+    shared: &Shared,
+    host: &Host,
+    mut stream: Rpc,
+    is_cut_off: impl Fn() -> bool,
+) -> Option<()> {
     let (mut watches, mut store) = (Vec::<WatchCreateRequest>::new(), shared.store.subscribe());
+    let (mut header, mut is_behind) = (store.borrow().header(), false);
     loop {
         let request = tokio::select! {
             request = stream.next() => decode::<WatchRequest>(request?).request_union,
             _ = store.changed() => None,
+            () = sleep(CATCH_UP_INTERVAL), if is_behind => None,
         };
         let store = store.borrow_and_update();
+        is_behind = is_cut_off();
+        if !is_behind {
+            header = store.header();
+        }
         let mut send = |watch_id, response| {
             stream.send(framed(&WatchResponse {
-                header: store.header(),
+                header,
                 watch_id,
                 ..response
             }))
@@ -175,7 +196,7 @@ async fn watches(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
             }
             _ => {}
         }
-        for watch in &mut watches {
+        for watch in watches.iter_mut().filter(|_| !is_behind) {
             let events = store.events(watch);
             watch.start_revision = watch.start_revision.max(store.revision() + 1);
             if !events.is_empty() {

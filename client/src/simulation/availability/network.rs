@@ -27,8 +27,8 @@ use crate::channel::Boxed;
 use crate::channel::in_memory::{self, Network, SendQueue, Socket};
 use crate::simulation::cluster::{Cluster, Faults};
 use crate::simulation::grpc::{self, Rpc, decode, framed};
-use crate::simulation::server;
 use crate::simulation::store::Refusal;
+use crate::simulation::{millis, server};
 
 /// Linux repeats a dropped SYN after this time, and then doubles it.
 const SYN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -248,11 +248,14 @@ impl Deployment {
             self.record(|state| _ = state.in_use.insert(endpoint[1..].to_owned(), member));
         }
         let can_proceed = |state: &State| match method.as_str() {
-            // It gets no events, and ends only after `LEADERLESS_STREAM`.
-            "Watch" => !state.cut_off.contains(&member),
+            // It ends only after `LEADERLESS_STREAM`.
+            "Watch" => true,
             "LeaseKeepAlive" => state.has_leader(member),
             _ => state.has_leader(member) || !requires_leader,
         };
+        // A keepalive stream that has renewed a lease also ends without a leader.
+        let renews = method == "LeaseKeepAlive" && self.state.borrow().has_leader(member);
+        let refusal = |state: &State| state.refusal(member, &method, requires_leader || renews);
         let is_refused = async {
             while refusal(&self.state.borrow()).is_none() {
                 self.until(|state| refusal(state).is_some()).await;
@@ -262,7 +265,8 @@ impl Deployment {
                     .refusal(member, &method, false)
                     .is_none()
                 {
-                    sleep(LEADERLESS_STREAM).await;
+                    // The member first has to notice that its leader is gone.
+                    sleep(millis(2000) + LEADERLESS_STREAM).await;
                 }
             }
         };
@@ -313,7 +317,8 @@ impl Deployment {
         if rpc.method == "LeaseKeepAlive" && self.state.borrow().proxy_renews_leases {
             return self.renew_on_schedule(rpc).await;
         }
-        server::call(&self.shared, &self.shared.hosts[0], rpc).await
+        let is_cut_off = || self.state.borrow().cut_off.contains(&member);
+        server::call(&self.shared, &self.shared.hosts[0], rpc, is_cut_off).await
     }
 
     /// Serves one lease as etcd's gRPC proxy does: it renews the lease after each third of its TTL,

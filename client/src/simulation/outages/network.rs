@@ -138,7 +138,7 @@ impl Network {
             (_, Some(password)) if rpc.headers.get("token").is_none_or(|it| it != password) => {
                 rpc.end((Code::Unauthenticated, "etcdserver: invalid auth token"))
             }
-            _ => call(cluster, &cluster.hosts[0], rpc).await,
+            _ => call(cluster, &cluster.hosts[0], rpc, || false).await,
         }
     }
 

@@ -38,7 +38,7 @@ impl Situation {
                 ttl: any([None, Some(secs(10)), Some(secs(10)), Some(secs(30))]),
                 keeps_spare: !one_in(8),
                 has_local_reads: one_in(4),
-                has_watch: fastrand::bool(),
+                watched_writes: any([None, None, Some(secs(1)), Some(secs(20))]),
                 calls: any([Calls::None, Calls::RareReads, Calls::SteadyWrites]),
             },
             faults: draw_faults(members),

@@ -19,7 +19,8 @@ pub(super) struct Work {
     pub keeps_spare: bool,
     /// A member without a leader serves these, which must not keep the client there.
     pub has_local_reads: bool,
-    pub has_watch: bool,
+    /// How often a key changes that the client watches. It probes a quiet watch, such as a lock's.
+    pub watched_writes: Option<Duration>,
     pub calls: Calls,
 }
 
@@ -59,8 +60,9 @@ impl Workload {
         if work.has_local_reads {
             tokio::spawn(read_locally(client.clone()));
         }
-        if work.has_watch {
-            tokio::spawn(this.clone().watch(client.clone(), deployment.clone()));
+        if let Some(interval) = work.watched_writes {
+            let deployment = deployment.clone();
+            tokio::spawn(this.clone().watch(client.clone(), deployment, interval));
         }
         if work.calls != Calls::None {
             tokio::spawn(this.clone().call(client, work.calls));
@@ -102,13 +104,13 @@ impl Workload {
         }
     }
 
-    /// Another client writes the key every second while the cluster has a leader.
-    async fn watch(self: Arc<Self>, client: Client, deployment: Deployment) {
+    /// Another client writes the key after each `interval` while the cluster has a leader.
+    async fn watch(self: Arc<Self>, client: Client, deployment: Deployment, interval: Duration) {
         let watch = Watch::new(KeyRange::key(WATCHED_KEY));
         let watcher = client.watch(watch).await.expect("no fault has begun");
         let write = async {
             loop {
-                sleep(secs(1)).await;
+                sleep(interval).await;
                 if deployment.state.borrow().leader.is_some() {
                     deployment.shared.write(|store| store.set(WATCHED_KEY, ""));
                     let revision = deployment.shared.store.borrow().revision();
