@@ -26,6 +26,7 @@ impl Balancer {
         if is_first || !self.read(|it| it.is_settled(connection.id)) {
             let proof = match PRIMARY_SERVICES.iter().any(|it| head.path.starts_with(it)) {
                 _ if !has_leader => Proof::Responds,
+                _ if head.path == rpc::WATCH.path => Proof::HadLeader,
                 false => Proof::HasLeader,
                 true => Proof::IsPrimary,
             };
@@ -62,7 +63,7 @@ impl Channel {
     ) -> Probe {
         let path = match proof {
             Proof::IsPrimary => rpc::LEASE_TIME_TO_LIVE.path,
-            Proof::HasLeader | Proof::Responds => rpc::MEMBER_LIST.path,
+            Proof::HasLeader | Proof::HadLeader | Proof::Responds => rpc::MEMBER_LIST.path,
         };
         let member = match self.ask(&connection, path).await {
             Ok(response) => member_of(response),

@@ -256,10 +256,13 @@ impl Policy {
 
         // Suspect connections take turns. Check: `calls_use_whichever_open_connection_recovers`.
         self.open[index..].rotate_left(1);
-        self.fail_over(match fault {
-            Fault::Silent => self.hedging.extra_wait,
-            _ => Duration::ZERO,
-        });
+        match (index, fault) {
+            (0, Fault::Silent) => self.fail_over(self.hedging.extra_wait),
+            (0, _) => self.fail_over(Duration::ZERO),
+            // The active connection's probation does not start again.
+            // Check: `a_cut_off_member_that_still_responds`.
+            _ => self.rank(),
+        }
     }
 
     pub(super) fn closed(&mut self, index: usize, closure: Closure) {

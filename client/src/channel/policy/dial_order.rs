@@ -50,7 +50,7 @@ impl Policy {
         Drawbacks {
             dialled: record
                 .last_dial
-                .map_or(Dialled::Never, |it| Dialled::At(it.began)),
+                .map_or(Dialled::Never, |it| Dialled::At(it.time)),
             has_connection: self.open.iter().any(|it| it.address == *address),
             is_silent_or_standby: is_silent || record.is_wrong_cluster,
             dials_in_family: self.endpoints.dials_in_family(address),

@@ -212,7 +212,10 @@ impl Policy {
         let began = self.now;
         let backoff_end = began + self.draw_retry_delay();
         self.endpoints.update(&address, |it| {
-            it.last_dial = Some(LastDial { began, backoff_end });
+            it.last_dial = Some(LastDial {
+                time: began,
+                backoff_end,
+            });
             it.unanswered = Some(began);
         });
 
@@ -281,7 +284,7 @@ impl Policy {
             is_repeated,
             ..
         } = self.dials.remove(index);
-        self.endpoints.connected(&address);
+        self.endpoints.connected(&address, self.now);
         self.add(id, address);
         if self.probing.has_dialled(id) {
             self.actions.push(Action::Probe(id, Proof::IsPrimary));

@@ -40,7 +40,8 @@ pub(super) struct Record {
 
 #[derive(Clone, Copy)]
 pub(super) struct LastDial {
-    pub began: Instant,
+    /// When it began, or when it succeeded.
+    pub time: Instant,
     pub backoff_end: Instant,
 }
 
@@ -91,9 +92,15 @@ impl Endpoints {
         found.swap_remove(0)
     }
 
-    pub(super) fn connected(&mut self, address: &Address) {
+    pub(super) fn connected(&mut self, address: &Address, now: Instant) {
         self.prefers_ipv4 = is_ipv4(address).or(self.prefers_ipv4);
-        self.update(address, |it| it.unanswered = None);
+        self.update(address, |it| {
+            it.unanswered = None;
+            // The dials that it has overtaken get their turn first. Check: `generated`.
+            if let Some(dial) = &mut it.last_dial {
+                dial.time = now;
+            }
+        });
         for endpoint in &mut self.all {
             endpoint.record.unreachable = None;
         }

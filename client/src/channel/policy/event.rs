@@ -58,6 +58,9 @@ pub(crate) enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Proof {
     Responds,
+    /// A watch that requires a leader still responds for some seconds without one.
+    /// Check: `a_cut_off_member_that_still_responds`.
+    HadLeader,
     HasLeader,
     IsPrimary,
 }
@@ -75,7 +78,7 @@ impl Fault {
     pub(super) fn is_disproved_by(self, proof: Proof) -> bool {
         match self {
             Fault::Failed | Fault::Silent => true,
-            Fault::NoLeader => proof >= Proof::HasLeader,
+            Fault::NoLeader => proof >= Proof::HadLeader,
             Fault::WrongCluster => proof == Proof::IsPrimary,
         }
     }

@@ -10,8 +10,8 @@ use super::Policy;
 use super::connections::State;
 use super::event::{Action, Id, Member, Probe, Proof};
 use super::timing::{
-    FIRST_SPARE_DELAY, PROBE_TIMEOUT, REBALANCING_INTERVAL, SPARE_PROBE_INTERVAL,
-    SPARE_REPLACEMENT_DELAY, SPARE_RETRY_DELAY, STABLE_AGE,
+    FAILED_PROBE_PAUSE, FIRST_SPARE_DELAY, PROBE_TIMEOUT, REBALANCING_INTERVAL,
+    SPARE_PROBE_INTERVAL, SPARE_REPLACEMENT_DELAY, SPARE_RETRY_DELAY, STABLE_AGE,
 };
 use crate::channel::endpoint::address::Address;
 
@@ -289,6 +289,7 @@ impl Policy {
                 );
             }
             (Probe::Failed, _) => {
+                spare.due = Some(latest(self.now + FAILED_PROBE_PAUSE, spare.due));
                 self.close(index, "closing, because its probe has failed");
             }
         }

@@ -206,6 +206,27 @@ fn a_silent_connection_to_the_only_reachable_member_gets_another_at_once() {
 }
 
 #[test]
+fn a_cut_off_member_that_still_responds_does_not_delay_the_dial() {
+    for proof in [Proof::Responds, Proof::HadLeader] {
+        let mut script = Script::holder(3, own_member);
+        let (cut_off, hedge) = (
+            script.active(),
+            script.policy.hedge(secs(6), script.policy.now),
+        );
+        script.dialled.clear();
+        script.tell(Event::RenewalLate(hedge));
+        script.tell(Event::Failed(cut_off, Fault::Silent));
+        script.tell(Event::Began(Need::Renewal));
+
+        script.pass(secs(2));
+        script.tell(Event::Responded(cut_off, proof, None));
+        script.tell(Event::Failed(cut_off, Fault::NoLeader));
+        script.pass(secs(2));
+        assert!(!script.dialled.is_empty(), "{proof:?}");
+    }
+}
+
+#[test]
 fn a_lasting_outage_dials_the_endpoints_in_turn() {
     let mut script = Script::new(5, own_member);
     script.call();

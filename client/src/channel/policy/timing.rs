@@ -75,6 +75,9 @@ pub(in crate::channel) const PROBE_TIMEOUT: Duration = secs(14);
 pub(super) const FIRST_SPARE_DELAY: Range<Duration> = secs(2)..secs(4);
 /// The pause after the first attempt to find a spare. It doubles with each further one.
 pub(super) const SPARE_RETRY_DELAY: Range<Duration> = secs(1)..secs(2);
+/// The least pause after an attempt that a member has refused. The cause may be a fault that the client
+/// has not noticed yet, and that needs its burst of handshakes. Check: `generated`.
+pub(super) const FAILED_PROBE_PAUSE: Duration = secs(7);
 /// Between the probes of a spare. Proxies commonly close a connection after 50 or 60 idle seconds.
 pub(super) const SPARE_PROBE_INTERVAL: Range<Duration> = secs(40)..secs(48);
 /// From a fault to the dial of the next spare. It spreads the handshakes, and lets those go first that
