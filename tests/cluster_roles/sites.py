@@ -170,7 +170,9 @@ class Sites(Observer):
         revision, highest = int(header["revision"]), self.highest_revision
         self.highest_revision = max(revision, highest)
         self._cluster_ids.add(header["cluster_id"])
-        term, known = int(header["raft_term"]), self._terms.get(header["cluster_id"], 0)
+        known = self._terms.get(header["cluster_id"], 0)
+        # A site that is demoted before it responds gives no term. Patroni then compares nothing.
+        term = int(header.get("raft_term", known))
         self._terms[header["cluster_id"]] = max(term, known)
         with self.continuing():
             if term < known:
