@@ -54,7 +54,12 @@ impl World {
                 (file.head(), Some(file))
             }
         };
-        let queue = Queue::new(self.dir, Label::default(), head, run_time);
+        // An agent gives a chain that it begins the next generation.
+        let label = Label {
+            generation: (self.dir != DIR).into(),
+            ..Label::default()
+        };
+        let queue = Queue::new(self.dir, label, head, run_time);
         if first.is_none() {
             queue.set_has_snapshot();
         }
