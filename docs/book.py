@@ -8,7 +8,9 @@ from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[1]
 README = REPOSITORY / "README.md"
+INDEX = REPOSITORY / "docs/README.md"
 LINK = re.compile(r"\[([^\]]+)\]\(([^):#]+)(?:#[^)]*)?\)")
+INDEX_ENTRY = re.compile(r"( *)- " + LINK.pattern)
 # mdBook's own preprocessors would rename each README, and break the links to it.
 SETTINGS = """
 [book]
@@ -42,25 +44,19 @@ def entry(page: Path) -> str:
     return f"[{title}]({page.relative_to(REPOSITORY)})"
 
 
-def parts_of(page: Path) -> list[Path]:
-    """The pages that are named after this one, in the order in which it links to them."""
-    text = page.read_text()
-    return sorted(page.parent.glob(f"{page.stem}-*.md"), key=lambda part: (text.find(f"({part.name}"), part))
-
-
 def menu(pages: set[Path]) -> Iterator[str]:
-    """The lines of SUMMARY.md. `limits-tools.md` stands below `limits.md`; pages outside the README's table come last."""
+    """The lines of SUMMARY.md, with the headings and the nesting of the index. Pages outside the index come last."""
     yield entry(README)
-    rest = pages - {README}
-    table = README.read_text().partition("\n| part | pages |\n")[2].partition("\n\n")[0]
-    for title, links in re.findall(r"^\| (.+?) \| (.+) \|$", table, re.MULTILINE):
-        yield f"\n# {title}\n"
-        for name, link in LINK.findall(links):
-            page = REPOSITORY / link
-            parts = parts_of(page)
-            rest -= {page, *parts}
-            yield f"- [{name}]({link})"
-            yield from (f"  - {entry(part)}" for part in parts)
+    yield entry(INDEX)
+    rest = pages - {README, INDEX}
+    for line in INDEX.read_text().splitlines():
+        if line.startswith("## "):
+            yield f"\n# {line.removeprefix('## ')}\n"
+        elif listed := INDEX_ENTRY.match(line):
+            indent, name, link = listed.groups()
+            page = (INDEX.parent / link).resolve()
+            rest.discard(page)
+            yield f"{indent}- [{name}]({page.relative_to(REPOSITORY)})"
     yield "\n# More\n"
     yield from (f"- {entry(page)}" for page in sorted(rest))
 

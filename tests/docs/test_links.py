@@ -1,7 +1,11 @@
-"""Every link to the manual, from a page or from the product, leads to a file, and to a heading if it names one."""
+"""Every link to the manual, from a page or from the product, leads to a file, and to a heading if it names one.
+
+The index lists every page of the manual.
+"""
 
 import re
 import subprocess
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -10,6 +14,7 @@ REPOSITORY = Path(__file__).parents[2]
 PATTERNS = ("*.md", "docs/*.md", "bindings/*/*.md", "packaging/*.md", "tests/*/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in REPOSITORY.glob(pattern))
 README = REPOSITORY / "README.md"
+INDEX = REPOSITORY / "docs/README.md"
 # Installed releases send their users to these pages, so never remove an entry.
 RELEASED = {
     "docs/consul.md": "# Coming from Consul or ZooKeeper",  # the errors of `register` and `template`
@@ -39,6 +44,12 @@ def resolves(link: str, page: Path) -> bool:
 def test_the_links_of_a_page_resolve(page: Path) -> None:
     links = re.findall(r"\]\(([^):]+)\)", re.sub(r"`[^`\n]*`", "", prose(page)))
     assert [link for link in links if not resolves(link, page)] == []
+
+
+def test_the_index_lists_every_page_of_the_manual_once() -> None:
+    entries = Counter(re.findall(r"^ *- \[[^\]]+\]\(([^)#]+)\): \S", prose(INDEX), re.MULTILINE))
+    pages = [page.name for page in INDEX.parent.glob("*.md") if page != INDEX]
+    assert {page: entries[page] for page in pages if entries[page] != 1} == {}
 
 
 def test_the_pages_that_releases_refer_to_still_cover_their_subjects() -> None:
