@@ -141,7 +141,7 @@ impl Policy {
     /// Check: `calls_use_whichever_open_connection_recovers`.
     pub(super) fn ping(&mut self) {
         for open in self.open.iter_mut().filter(|it| !it.is_pinged) {
-            if matches!(open.state, State::Spare | SILENT) {
+            if matches!(open.state, State::Spare | SILENT) && self.pings.take(self.now) {
                 open.is_pinged = true;
                 self.actions.push(Action::Ping(open.id));
             }
@@ -172,7 +172,8 @@ impl Policy {
     }
 
     pub(super) fn responded(&mut self, index: usize, proof: Proof, member: Option<Member>) {
-        let awaits_renewal = self.has_session() && self.hedging.is_renewal_late;
+        let has_session = self.has_session();
+        let awaits_renewal = has_session && self.hedging.is_renewal_late;
         let open = &mut self.open[index];
         open.member = open.member.or(member);
         // A member without a leader serves some calls. Check: `without_a_leader_dials_back_off`.
@@ -181,6 +182,10 @@ impl Policy {
         }
         // It does not refuse a renewal, but lets it wait. Check: `generated`.
         if awaits_renewal && proof < Proof::HasLeader {
+            return;
+        }
+        // It ends the stream of renewals without a reason. Check: `generated`.
+        if has_session && open.fault() == Some(Fault::Failed) && proof == Proof::Responds {
             return;
         }
         if proof == Proof::IsPrimary {
@@ -257,7 +262,10 @@ impl Policy {
         // Suspect connections take turns. Check: `calls_use_whichever_open_connection_recovers`.
         self.open[index..].rotate_left(1);
         match (index, fault) {
-            (0, Fault::Silent) => self.fail_over(self.hedging.extra_wait),
+            (0, Fault::Silent) => {
+                self.doubt_suspects();
+                self.fail_over(self.hedging.extra_wait);
+            }
             (0, _) => self.fail_over(Duration::ZERO),
             // The active connection's probation does not start again.
             // Check: `a_cut_off_member_that_still_responds`.
@@ -276,6 +284,9 @@ impl Policy {
             if has_worked && closed.fault().is_none() {
                 self.begin_failover();
             }
+            if closure == Closure::Broken {
+                self.doubt_suspects();
+            }
             self.failover.left = Some(closed.address);
             self.fail_over(Duration::ZERO);
         }
@@ -293,6 +304,17 @@ impl Policy {
         self.explain(&closed.address, reason);
         self.actions.push(Action::Close(closed.id));
         closed
+    }
+
+    /// What has killed the active connection may have killed the suspect ones too. They must respond
+    /// to a ping, or calls would wait on each in turn. A late renewal starts a dial by itself.
+    /// Check: `generated`.
+    fn doubt_suspects(&mut self) {
+        for index in 0..self.open.len() {
+            if self.open[index].fault().is_some() && !self.hedging.is_renewal_late {
+                self.set_state(index, SILENT);
+            }
+        }
     }
 
     /// Makes the best connection the active one. The probation of a spare is shorter by the time that

@@ -23,6 +23,7 @@ use crate::deadline::capped;
 use crate::settings::DialTimeout;
 
 /// One for each member of a large cluster, and one that is replaced.
+/// Check: `no_order_of_events_exceeds_a_limit`.
 pub(super) const MAX_DIALS: usize = 6;
 
 /// Whether the endpoints are recent enough for a dial.
@@ -57,6 +58,14 @@ pub(super) struct Dial {
     is_repeated: bool,
     /// When it was last reported as overdue.
     reported: Option<Instant>,
+    /// `None` until its handshake begins.
+    backoff: Option<BackoffChange>,
+}
+
+/// How a handshake has moved the end of the backoff between handshakes.
+struct BackoffChange {
+    from: Option<Instant>,
+    to: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -105,9 +114,9 @@ impl Policy {
     }
 
     /// The times at which [`Policy::search`] may have more to do.
-    pub(super) fn search_times(&self) -> [Option<Instant>; 4] {
+    pub(super) fn search_times(&self) -> [Option<Instant>; 5] {
         if !self.is_searching() {
-            return [None; 4];
+            return [None; 5];
         }
         let dials = self
             .endpoints
@@ -119,6 +128,7 @@ impl Policy {
             self.probation_end(),
             self.listing.end(),
             dials.min(),
+            Some(self.pings.next(self.now)),
         ]
     }
 
@@ -233,6 +243,7 @@ impl Policy {
             began,
             is_repeated: false,
             reported: None,
+            backoff: None,
         });
         self.last_id
     }
@@ -256,16 +267,26 @@ impl Policy {
 
         // Check: `generated`.
         let backoff = self.draw(HANDSHAKES.range_after(self.failover.handshakes));
-        self.failover.handshake_backoff_end = Some(self.now + backoff);
+        let to = self.now + backoff;
+        let from = self.failover.handshake_backoff_end.replace(to);
+        self.dials[index].backoff = Some(BackoffChange { from, to });
     }
 
     pub(super) fn dial_failed(&mut self, index: usize, cause: Unreachable) {
         let Dial {
-            id, address, stage, ..
+            id,
+            address,
+            backoff,
+            ..
         } = self.dials.remove(index);
         self.actions.push(Action::Close(id));
-        if stage == Stage::Handshaking {
+        // A refused handshake does not count, or one address could postpone the others for ever.
+        // Checks: `generated`; `a_proxy_that_closes_every_connection`.
+        if let Some(BackoffChange { from, to }) = backoff {
             self.failover.handshakes = self.failover.handshakes.saturating_sub(1);
+            if self.failover.handshake_backoff_end == Some(to) {
+                self.failover.handshake_backoff_end = from;
+            }
         }
         let was_needed = !self.is_connected();
         self.endpoints.update(&address, |it| {

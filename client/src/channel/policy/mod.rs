@@ -29,6 +29,7 @@ mod dialling;
 mod endpoints;
 mod event;
 mod hedging;
+mod ping_budget;
 mod probing;
 #[cfg(test)]
 mod tests;
@@ -47,6 +48,7 @@ use self::dialling::{Dial, Listing};
 pub(super) use self::endpoints::Endpoints;
 pub(crate) use self::event::*;
 use self::hedging::Hedging;
+use self::ping_budget::PingBudget;
 use self::probing::Probing;
 use self::timing::{REFERENCE_TTL, SESSION_RETRY_DELAY};
 use super::endpoint::address::Address;
@@ -67,6 +69,7 @@ pub(super) struct Policy {
     failover: Failover,
     probing: Probing,
     hedging: Hedging,
+    pings: PingBudget,
     last_id: Id,
     actions: Vec<Action>,
 }
@@ -115,6 +118,7 @@ impl Policy {
             failover: Failover::default(),
             probing: Probing::default(),
             hedging: Hedging::default(),
+            pings: PingBudget::new(now),
             last_id: Id::default(),
             actions: Vec::new(),
         }

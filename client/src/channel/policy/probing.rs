@@ -16,7 +16,7 @@ use super::timing::{
 use crate::channel::endpoint::address::Address;
 
 /// A random load balancer hits one of three members this often for one client in 6,500, and misses
-/// it for 4 % of them.
+/// it for 4 % of them. Check: `a_client_stays_if_its_first_member`.
 const MAX_ATTEMPTS: u32 = 8;
 
 #[derive(Default)]

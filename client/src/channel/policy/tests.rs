@@ -1,7 +1,7 @@
 //! The policy's rules, one at a time, and its invariants under random events.
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::net::SocketAddr;
 
 use super::connections::MAX_CONNECTIONS;
@@ -234,6 +234,36 @@ fn a_lasting_outage_dials_the_endpoints_in_turn() {
     for round in script.dialled.windows(5) {
         let members = HashSet::<_>::from_iter(round.iter().map(|(_, it)| own_member(it)));
         assert_eq!(members.len(), 5);
+    }
+}
+
+#[test]
+fn a_proxy_that_closes_every_connection_does_not_postpone_the_dials_of_another_address() {
+    let (hanging, mut policy) = (address(0), new_policy(vec![address(0), address(1)]));
+    let mut events = VecDeque::from([Need::Session(TTL), Need::Call].map(Event::Began));
+    let (end, mut last_dial) = (policy.now + secs(120), policy.now);
+    while policy.now < end {
+        let (event, now) = match events.pop_front() {
+            Some(event) => (event, policy.now),
+            None => (Event::Tick, policy.next_tick().expect("a call waits")),
+        };
+        assert!(now < last_dial + secs(32));
+        for action in policy.handle(event, now) {
+            match action {
+                Action::List => events.push_back(Event::Listed(vec![address(0), address(1)])),
+                Action::Dial(id, address) => {
+                    events.extend([
+                        Event::Resolved(id, dual_stack()[..1].into()),
+                        Event::Accepted(id),
+                    ]);
+                    match address.is_same_endpoint(&hanging) {
+                        true => last_dial = now,
+                        false => events.push_back(Event::DialFailed(id, Unreachable::Handshake)),
+                    }
+                }
+                _ => {}
+            }
+        }
     }
 }
 
@@ -479,6 +509,7 @@ fn no_order_of_events_exceeds_a_limit_leaks_a_connection_or_strands_a_call() {
 
             assert_eq!(running.len(), policy.open.len() + policy.dials.len());
             assert!(policy.open.len() <= MAX_CONNECTIONS);
+            assert!(policy.dials.len() <= 6, "docs/limits-clients.md states it");
             assert!(!is_fault || before.is_none_or(|(id, _)| running.contains(&id)));
             for address in policy.endpoints.addresses() {
                 let dials = policy.dials.iter().filter(|it| it.address == *address);

@@ -21,7 +21,7 @@ use keystead_harness::{is_long, seed};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use self::deployment::{Deployment, Health, Login, Route, Topology};
+use self::deployment::{Contact, ContactKind, Deployment, Health, Login, Route, Topology};
 use self::events::Event;
 use super::{SETTLE, in_virtual_time, millis, secs, with_seed};
 use crate::{
@@ -293,6 +293,51 @@ fn a_holder_outlasts_the_silence_of_both_connections_after_slow_responses() {
             assert_eq!(session.state(), SessionState::Active, "seed {seed}");
         });
     }
+}
+
+#[test]
+fn a_session_with_a_short_ttl_outlasts_the_silence_of_both_connections() {
+    for seed in (seed()..).take(10) {
+        with_seed(seed, async {
+            let round_trip = Duration::from_millis(2);
+            let deployment = network::deploy(Topology::OneAddress, Login::Certificate, round_trip);
+            deployment.change(|state| state.listed = vec![0]);
+            let session = deployment.client().session(secs(5)).await;
+            let session = session.expect("it is healthy");
+            deployment.change(|state| state.listed = vec![1]);
+            sleep(secs(5) + millis(2000)).await;
+
+            deployment.change(|state| {
+                state.listed = vec![2];
+                state.health[..2].fill(Health::Silent);
+            });
+            sleep(secs(15)).await;
+            assert_eq!(session.state(), SessionState::Active, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn a_probe_that_a_proxy_gives_to_a_silent_member_does_not_end_the_search_for_a_spare() {
+    in_virtual_time(async {
+        let deployment = network::deploy_routes(vec![Route::GrpcProxy], Login::Certificate, WAN);
+        deployment.change(|state| (state.listed, state.health[1]) = (vec![0], Health::Silent));
+        let session = deployment.client().session(secs(10)).await;
+        let _session = session.expect("it is healthy");
+        sleep(secs(5)).await;
+
+        for member in [1, 2] {
+            deployment.change(|state| state.listed = vec![member]);
+            let is_probe =
+                |it: &Contact| it.kind == ContactKind::Probe && it.member == Some(member);
+            let probed = async {
+                while !deployment.state.borrow().contacts.iter().any(is_probe) {
+                    sleep(secs(1)).await;
+                }
+            };
+            timeout(SPARE_SEARCH, probed).await.expect("a probe");
+        }
+    });
 }
 
 #[test]
