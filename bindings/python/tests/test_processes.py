@@ -700,7 +700,7 @@ def leftovers(rounds, member, prefix):
     over.
     """
     program = """
-        import asyncio, gc, os, sys, warnings, keystead
+        import asyncio, gc, os, sys, time, warnings, keystead
         warnings.simplefilter("ignore", keystead.DroppedWarning)
         url, prefix, rounds = sys.argv[1], sys.argv[2], int(sys.argv[3])
         client = keystead.Client(url, namespace=prefix)
@@ -750,7 +750,14 @@ def leftovers(rounds, member, prefix):
         all(rounds)
         with client.lock("x"):
             pass
-        print(*(now - then for now, then in zip(standing(), before)), kilobytes() - memory)
+        # Frequent blocking calls have a runtime and a connection of their own, which close soon after the last one.
+        deadline = time.monotonic() + 60
+        while True:
+            left = [now - then for now, then in zip(standing(), before)]
+            if max(left[:2]) <= 0 or time.monotonic() > deadline:
+                break
+            time.sleep(0.1)
+        print(*left, kilobytes() - memory)
         """
     return [int(number) for number in run(program, member.endpoint, prefix, str(rounds), limit=3600)]
 
