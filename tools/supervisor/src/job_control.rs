@@ -138,23 +138,7 @@ pub(super) fn signal_callers(signal: Signal) {
     unsafe { libc::sigaction(signal.as_raw(), &caught, std::ptr::null_mut()) };
 }
 
-/// Applies `SIG_BLOCK` or `SIG_UNBLOCK` to the [`TERMINAL_SIGNALS`], in a process with one thread.
-/// It is async-signal-safe.
-pub(super) fn mask_terminal_signals(how: libc::c_int) {
-    let mut set = MaybeUninit::<libc::sigset_t>::zeroed();
-    // SAFETY: the pointer is valid, and `sigemptyset` initializes the set before the other calls
-    // read it.
-    unsafe {
-        libc::sigemptyset(set.as_mut_ptr());
-        for signal in TERMINAL_SIGNALS {
-            libc::sigaddset(set.as_mut_ptr(), signal.as_raw());
-        }
-        libc::sigprocmask(how, set.as_ptr(), std::ptr::null_mut());
-    }
-}
-
-/// Lets the [`TERMINAL_SIGNALS`] kill this process only if the terminal sent them, and unblocks
-/// them.
+/// Lets the [`TERMINAL_SIGNALS`] kill this process only if the terminal sent them.
 pub(super) fn ignore_signals_from_processes() {
     for signal in TERMINAL_SIGNALS.into_iter().filter(|&it| !is_ignored(it)) {
         // SAFETY: zeros are a valid action, and the handler has the signature that `SA_SIGINFO`
@@ -166,7 +150,6 @@ pub(super) fn ignore_signals_from_processes() {
             libc::sigaction(signal.as_raw(), &action, std::ptr::null_mut());
         }
     }
-    mask_terminal_signals(libc::SIG_UNBLOCK);
 }
 
 extern "C" fn die_if_from_terminal(

@@ -117,19 +117,26 @@ impl Supervisor {
         // A server must not get Ctrl-C before it is drained.
         let is_job = matches!(role, Role::Job { .. });
         let foreground = terminal.as_ref().filter(|it| is_job && it.is_interactive());
+        let sentinel = foreground.and_then(|_| Sentinel::start(&mut command).ok());
         if let Some(terminal) = foreground {
             terminal.give_at_start(&mut command);
         }
-        let child = match command.process_group(0).spawn() {
+        let program = command.get_program().into();
+        let spawned = command.process_group(0).spawn();
+        drop(command);
+        let child = match spawned {
             Ok(child) => child,
             Err(error) => {
                 if let Some(watchdog) = watchdog {
                     watchdog.dismiss();
                 }
+                if let Some(sentinel) = sentinel {
+                    sentinel.dismiss();
+                }
                 if let Some(terminal) = foreground {
                     terminal.take_after_failure();
                 }
-                return Err(Error::Spawn(command.get_program().into(), error));
+                return Err(Error::Spawn(program, error));
             }
         };
         job_control::allow_background_output();
@@ -140,7 +147,7 @@ impl Supervisor {
                 true => Groups::with_descendants(pid, watchdog.as_ref().map(Watchdog::pid)),
                 false => Groups::only(pid),
             },
-            sentinel: foreground.and_then(|_| Sentinel::join(pid).ok()),
+            sentinel,
             role,
             notify,
             status: None,

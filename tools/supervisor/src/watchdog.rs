@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, getpid, kill_process, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getpid, kill_process, setpgid, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use super::groups::Groups;
@@ -48,16 +48,8 @@ impl Watchdog {
             // A SIGKILL for the command's group must not reach it.
             .process_group(0)
             .spawn()?;
-        let pipe = child.stdin.as_ref().expect("the input is piped");
-        let pipe = pipe.as_fd().try_clone_to_owned()?;
         // The program reports its group itself, so that it never runs unwatched.
-        let report_group = move || {
-            rustix::io::write(&pipe, &getpid().as_raw_pid().to_ne_bytes())?;
-            Ok(())
-        };
-        // SAFETY: between fork and exec, `report_group` makes two system calls. It allocates
-        // nothing and takes no lock.
-        unsafe { program.pre_exec(report_group) };
+        report_group(program, &child)?;
         Ok(Watchdog(child))
     }
 
@@ -87,17 +79,23 @@ impl Watchdog {
 pub(super) struct Sentinel(Child);
 
 impl Sentinel {
-    pub(super) fn join(group: Pid) -> io::Result<Sentinel> {
+    /// Starts a sentinel that joins the group of `program` before that runs, so that it misses no
+    /// Ctrl-C. Drop `program` once it has started, because it keeps the pipe open.
+    ///
+    /// # Errors
+    /// This binary could not be found or started.
+    pub(super) fn start(program: &mut Command) -> io::Result<Sentinel> {
         let mut command = own_binary()?;
-        // The signals stay pending until the sentinel can check their sender.
-        let block_signals = || {
-            job_control::mask_terminal_signals(libc::SIG_BLOCK);
+        // Until it joins, no signal for the command's group must suspend it.
+        let mut child = command.stdout(Stdio::piped()).process_group(0).spawn()?;
+        report_group(program, &child)?;
+        let output = child.stdout.take().expect("the output is piped");
+        let wait_until_joined = move || {
+            rustix::io::retry_on_intr(|| rustix::io::read(&output, &mut [0]))?;
             Ok(())
         };
-        // SAFETY: between fork and exec, `block_signals` only makes calls that are
-        // async-signal-safe.
-        unsafe { command.pre_exec(block_signals) };
-        let child = command.process_group(group.as_raw_pid()).spawn()?;
+        // SAFETY: between fork and exec, `wait_until_joined` only reads into the stack.
+        unsafe { program.pre_exec(wait_until_joined) };
         Ok(Sentinel(child))
     }
 
@@ -123,6 +121,20 @@ impl Sentinel {
     }
 }
 
+/// Makes `program` write the id of its group to the input of `reader`, before it runs.
+fn report_group(program: &mut Command, reader: &Child) -> io::Result<()> {
+    let pipe = reader.stdin.as_ref().expect("the input is piped");
+    let pipe = pipe.as_fd().try_clone_to_owned()?;
+    let report = move || {
+        rustix::io::write(&pipe, &getpid().as_raw_pid().to_ne_bytes())?;
+        Ok(())
+    };
+    // SAFETY: between fork and exec, `report` makes two system calls. It allocates nothing and
+    // takes no lock.
+    unsafe { program.pre_exec(report) };
+    Ok(())
+}
+
 /// This binary under the watchdog's name, with a pipe as its input.
 fn own_binary() -> io::Result<Command> {
     // Linux's link still works if an upgrade has replaced the file while the command waited for its
@@ -139,15 +151,7 @@ fn own_binary() -> io::Result<Command> {
 /// Runs the watchdog with the arguments that follow its name.
 pub fn run_watchdog(args: &[OsString]) -> ExitCode {
     if args.is_empty() {
-        // SIGQUIT must leave no core file.
-        let none = Rlimit {
-            current: Some(0),
-            maximum: Some(0),
-        };
-        let _ = setrlimit(Resource::Core, none);
-        job_control::ignore_signals_from_processes();
-        let _ = io::stdin().read_to_end(&mut Vec::new());
-        return ExitCode::SUCCESS;
+        return run_sentinel();
     }
     let Some(grace) = parse_grace(args) else {
         return ExitCode::FAILURE;
@@ -172,6 +176,24 @@ pub fn run_watchdog(args: &[OsString]) -> ExitCode {
         }
     }
     groups.signal(Signal::KILL);
+    ExitCode::SUCCESS
+}
+
+fn run_sentinel() -> ExitCode {
+    // SIGQUIT must leave no core file.
+    let none = Rlimit {
+        current: Some(0),
+        maximum: Some(0),
+    };
+    let _ = setrlimit(Resource::Core, none);
+    job_control::ignore_signals_from_processes();
+    let Some(group) = read_group() else {
+        return ExitCode::FAILURE;
+    };
+    if setpgid(None, Some(group)).is_err() || rustix::io::write(io::stdout(), b"!").is_err() {
+        return ExitCode::FAILURE;
+    }
+    let _ = io::stdin().read_to_end(&mut Vec::new());
     ExitCode::SUCCESS
 }
 
