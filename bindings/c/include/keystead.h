@@ -20,8 +20,9 @@
  *
  * Threads: every function may be called from any thread at any time.
  *
- * Fork: a child must not use its parent's handles, which give KS_ERROR_KIND_FORKED there; it connects again. The parent's locks stay with the
- * parent. The child may close every inherited descriptor before it connects. No process may close descriptors that the library opened in it.
+ * Fork: a child must not use its parent's handles, which give KS_ERROR_KIND_FORKED there; it connects again, or calls ks_after_fork. The
+ * parent's locks stay with the parent. The child may close every inherited descriptor before it connects. No process may close descriptors that
+ * the library opened in it.
  *
  * Signals: the library installs no handler, raises no SIGPIPE, and its threads block all signals. A signal does not end ks_wait, and a signal
  * handler must not call any function here. It may clear the flag of ks_wait_while, which ends that wait. You can also poll a signalfd
@@ -2682,6 +2683,14 @@ ks_call *ks_connect(const char *endpoints,
  * The same client, limited to the keys that begin with `prefix`, which must not be NULL. Free both.
  */
 ks_client *ks_namespace(ks_client *client, ks_bytes prefix, ks_error **error);
+
+/**
+ * A client for a forked child, with the options of `inherited`, which its parent had at the fork. It connects with its first call.
+ * `offline_start` replaces that option of `ks_connect_options`.
+ */
+ks_client *ks_after_fork(ks_client *inherited,
+                         bool offline_start,
+                         ks_error **error);
 
 /**
  * The same client with other options for its calls. Free both.

@@ -8,14 +8,19 @@ use keystead_facade::{Connect, Error, Result, call_options};
 use crate::arguments::{Options, duration, flag, ks_bytes, optional_text, path, text, texts, time};
 use crate::call::{ks_call, prepare, prepare_read};
 use crate::error::{ks_error, now};
-use crate::handles::{self, handle};
+use crate::handles::{self, Handle};
 use crate::memory::result;
 use crate::records::{Record as _, ks_texts, returns_handle, unix_time};
 
 /// A client of one cluster. Every thread may use it. Freeing it closes its connections once nothing else uses them.
 pub struct ks_client(());
-handle!(ks_client => facade::Client, "client");
 returns_handle!(facade::Client => ks_client);
+
+impl Handle for ks_client {
+    type Object = facade::Client;
+    const NAME: &'static str = "client";
+    const IS_INHERITED: bool = true;
+}
 
 /// The options of a new client. What is NULL or 0 has its default.
 #[repr(C)]
@@ -138,6 +143,23 @@ pub unsafe extern "C" fn ks_namespace(
             ))
         })
     }
+}
+
+/// A client for a forked child, with the options of `inherited`, which its parent had at the fork. It connects with its first call.
+/// `offline_start` replaces that option of `ks_connect_options`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_after_fork(
+    inherited: *mut ks_client,
+    offline_start: bool,
+    error: *mut *mut ks_error,
+) -> *mut ks_client {
+    let client = || {
+        let client = handles::inherited(inherited)?;
+        crate::logs::start()?;
+        Ok(handles::add(client.with_offline_start(offline_start)))
+    };
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe { now(error, std::ptr::null_mut(), client) }
 }
 
 /// How calls behave. What is 0 stays as it is.

@@ -3,9 +3,10 @@
 //! and not a crash.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::ffi::c_void;
 
-use keystead_facade::fork::{OnePerProcess, generation};
+use keystead_facade::fork::{OnePerProcess, generation, without_fork};
 use keystead_facade::mutex::Mutex;
 use keystead_facade::{Error, Result};
 use slotmap::{DefaultKey, Key as _, KeyData, SlotMap};
@@ -16,6 +17,8 @@ pub(crate) trait Handle {
     type Object: Clone + Send + Sync + 'static;
     /// What a user calls it.
     const NAME: &'static str;
+    /// Whether the object works in a forked child, which gets it with [`inherited`].
+    const IS_INHERITED: bool = false;
 
     /// Ends what the object does when its handle is freed. Dropping it is not enough: a call that waits for a lock's loss keeps the lock.
     fn end(_object: &Self::Object) {}
@@ -40,12 +43,22 @@ pub(crate) use handle;
 struct Entry {
     object: Box<dyn Any + Send + Sync>,
     end: fn(&dyn Any),
+    is_inherited: bool,
 }
 
 type Objects = SlotMap<DefaultKey, Entry>;
 
 /// A forked child begins with an empty table, and never touches its parent's objects.
 static OBJECTS: OnePerProcess<Mutex<Objects>> = OnePerProcess::new();
+
+/// A second copy of the objects that forked children inherit, by handle. Lock it only with [`with_inherited`].
+static INHERITED: Mutex<Inherited> = Mutex::new(BTreeMap::new());
+
+type Inherited = BTreeMap<usize, Box<dyn Any + Send + Sync>>;
+
+fn with_inherited<T>(work: impl FnOnce(&mut Inherited) -> T) -> T {
+    without_fork(|| work(&mut INHERITED.lock()))
+}
 
 /// The highest byte tells the handles of a forked child from those of its parent.
 const PROCESS_SHIFT: u32 = 56;
@@ -60,13 +73,19 @@ const HALF: u32 = 32;
 
 /// Adds an object, and returns its handle.
 pub(crate) fn add<H: Handle>(object: H::Object) -> *mut H {
+    let for_children = H::IS_INHERITED.then(|| Box::new(object.clone()));
     let entry = Entry {
         object: Box::new(object),
         end: |object| object.downcast_ref().map_or((), H::end),
+        is_inherited: H::IS_INHERITED,
     };
     let key = OBJECTS.with(|objects| objects.lock().insert(entry));
     let number = key.data().as_ffi().rotate_left(HALF);
-    std::ptr::without_provenance_mut((number ^ process()) as usize)
+    let handle = (number ^ process()) as usize;
+    if let Some(object) = for_children {
+        with_inherited(|inherited| inherited.insert(handle, object));
+    }
+    std::ptr::without_provenance_mut(handle)
 }
 
 /// `None` for a pointer that is no handle.
@@ -97,6 +116,15 @@ pub(crate) fn get<H: Handle>(handle: *const H) -> Result<H::Object> {
     })
 }
 
+/// Like [`get`], but the handle may also be one that an ancestor of this process had at the fork.
+pub(crate) fn inherited<H: Handle>(handle: *const H) -> Result<H::Object> {
+    let found = with_inherited(|inherited| {
+        let object = inherited.get(&handle.addr())?;
+        object.downcast_ref::<H::Object>().cloned()
+    });
+    found.map_or_else(|| get(handle), Ok)
+}
+
 /// Runs `work` on the object of a handle, for a function that reports no errors.
 pub(crate) fn with<H: Handle, T>(handle: *const H, work: impl FnOnce(H::Object) -> T) -> Result<T> {
     crate::panics::caught(|| get(handle).map(work))
@@ -112,6 +140,12 @@ pub(crate) fn any<T: 'static>(condition: impl Fn(&T) -> bool) -> bool {
 pub(crate) fn remove(handle: *const c_void) -> bool {
     let remove = |key| OBJECTS.with(|objects| objects.lock().remove(key));
     // Ended and dropped after the table is unlocked: that may take other locks.
-    let removed = key(handle).and_then(remove);
-    removed.map(|entry| (entry.end)(&*entry.object)).is_some()
+    let Some(entry) = key(handle).and_then(remove) else {
+        return false;
+    };
+    if entry.is_inherited {
+        with_inherited(|inherited| inherited.remove(&handle.addr()));
+    }
+    (entry.end)(&*entry.object);
+    true
 }

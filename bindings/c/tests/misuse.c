@@ -186,7 +186,7 @@ static void ignore_record(void *user, ks_log_level level, const char *message) {
 /* Calls a function that returns at once. */
 static void *random_result(void) {
     ks_server_options no_program = {.size = chance(2) * sizeof no_program, .binary = "/nothing"};
-    switch (chance(56)) {
+    switch (chance(57)) {
     case 0: return ks_namespace(any(), bytes(), &error);
     case 1: return ks_with_options(any(), ANY(ks_call_options), &error);
     case 2: return ks_endpoints(any(), &error);
@@ -242,6 +242,7 @@ static void *random_result(void) {
     case 52: return ks_observer_close(any()), NULL;
     case 53: return ks_stm_is_outdated(any()), NULL;
     case 54: return ks_client_status(any(), &error);
+    case 55: return ks_after_fork(any(), chance(2), &error);
     default: return ks_cancel(any()), NULL;
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Once, OnceLock};
 
 use arc_swap::ArcSwapOption;
-use keystead_client::fork_gate;
+pub use keystead_client::fork_gate::without_fork;
 
 use crate::platform;
 
@@ -29,7 +29,7 @@ pub fn generation() -> u64 {
 pub fn call_once(once: &Once, work: impl FnOnce()) {
     if !once.is_completed() {
         install_handlers();
-        fork_gate::without_fork(|| once.call_once(work));
+        without_fork(|| once.call_once(work));
     }
 }
 
@@ -41,7 +41,7 @@ fn install_handlers() {
         // SAFETY: the handler only changes an atomic.
         unsafe { platform::in_forked_child(in_child) };
         // In a build for tests, the first check of any failpoint initializes a static.
-        fork_gate::without_fork(|| failpoint!(RetryUnknown));
+        without_fork(|| failpoint!(RetryUnknown));
         INSTALLED.store(true, Ordering::Release);
     }
 }

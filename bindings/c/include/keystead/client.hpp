@@ -420,8 +420,8 @@ public:
     /// rejects its value, and `Unavailable` if the client starts offline.
     template <class Parse, class T = detail::Parsed<Parse>>
     LiveConfig<T> config(std::string_view key, Parse parse, ConfigOptions<detail::Parsed<Parse>> options = {}) const {
-        using Shared = detail::ConfigState<T>;
-        return LiveConfig<T>(std::make_shared<Shared>(cache(key), key, std::move(parse), std::move(options)));
+        using Value = detail::ConfigValue<T>;
+        return LiveConfig<T>(handle_, std::make_shared<Value>(key, std::move(parse), std::move(options)));
     }
 
     /// Reads a key, computes its new value and writes it back.

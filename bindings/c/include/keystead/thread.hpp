@@ -1,12 +1,13 @@
 // The thread of an object that runs functions of the application, such as a candidate or the listener of a watch.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <thread>
 #include <utility>
 
 #ifndef _WIN32
-#include <unistd.h>
+#include <pthread.h>
 #endif
 
 namespace keystead::detail {
@@ -33,16 +34,23 @@ public:
     bool is_current() const { return id_ == std::this_thread::get_id(); }
 
     /// A forked child has no such thread, and must not touch what that one locks or waits on.
-    bool is_forked() const { return process() != process_; }
+    bool is_forked() const { return *forks_ != generation_; }
 
 private:
-#ifdef _WIN32
-    static long process() { return 0; }
-#else
-    static long process() { return ::getpid(); }
+    // A process id would not do, because a descendant can get the same one. Each shared library has its own count.
+#ifndef _WIN32
+    __attribute__((visibility("hidden")))
 #endif
+    static const std::atomic<long>& forks() {
+        static std::atomic<long> count{0};
+#ifndef _WIN32
+        [[maybe_unused]] static const int at_fork = ::pthread_atfork(nullptr, nullptr, [] { ++count; });
+#endif
+        return count;
+    }
 
-    long process_ = process();
+    const std::atomic<long>* forks_ = &forks();
+    long generation_ = *forks_;
     std::unique_ptr<std::thread> thread_;
     std::thread::id id_;
 };

@@ -1,8 +1,5 @@
 // Live configurations.
-#include "scenarios.hpp"
-
-#include <sys/wait.h>
-#include <unistd.h>
+#include "children.hpp"
 
 #include <atomic>
 
@@ -57,11 +54,49 @@ SCENARIO(a_configuration_needs_a_default_to_start_during_an_outage) {
     reaches(offline.config("workers", parse_workers, {.default_value = 1}), 1, ErrorKind::Unavailable);
 }
 
-SCENARIO(a_child_gets_no_frozen_value_from_its_parents_configuration) {
-    other.put("workers", "4");
-    const auto config = client.config("workers", parse_workers);
-    const pid_t child = fork();
-    if (child == 0) _exit(failure([&] { config.current(); }).kind() != ErrorKind::Forked);
-    int status = 0;
-    expect(waitpid(child, &status, 0) == child && status == 0);
+SCENARIO(a_configuration_follows_a_fork_and_another) {
+    const Server server;
+    const Client here = server.client(patient());
+    here.put("workers", "4");
+    std::atomic<int> latest{0};
+    const auto config = here.config("workers", parse_workers, {.on_change = [&](int it) { latest = it; }});
+    const std::string endpoint = server.endpoint();
+    const auto follows = [&](int workers) {
+        Client(endpoint, patient()).put("workers", std::to_string(workers));
+        reaches(config, workers, std::nullopt);
+        until([&] { return latest == workers; });
+    };
+    Child([&] {
+        follows(5);
+        Child([&] { follows(6); }).join();
+        follows(7);
+        config.close();
+        reaches(config, 7, ErrorKind::Closed);
+    }).join();
+    follows(8);
+
+    here.close();
+    Child([&] { reaches(config, 8, ErrorKind::Closed); }).join();
+    config.close();
+    Child([&] { reaches(config, 8, ErrorKind::Closed); }).join();
+}
+
+SCENARIO(a_child_has_its_parents_configuration_during_an_outage) {
+    const Server server;
+    const Client here = server.client(patient());
+    here.put("workers", "4");
+    const auto config = here.config("workers", parse_workers);
+    const auto member = static_cast<pid_t>(server.pid());
+    const std::string endpoint = server.endpoint();
+    pause_child(member);
+    Child([&] {
+        expect(*config.current() == 4);
+        config.close();
+    }).join();
+    Child([&] {
+        expect(*config.current() == 4 && config.error().value().kind() == ErrorKind::Unavailable);
+        expect(kill(member, SIGCONT) == 0);
+        Client(endpoint, patient()).put("workers", "8");
+        reaches(config, 8, std::nullopt);
+    }).join();
 }
