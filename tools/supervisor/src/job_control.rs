@@ -112,6 +112,17 @@ pub fn is_ctrl_c(signal: Signal) -> bool {
     signal == Signal::INT && Terminal::open().is_some_and(|it| it.is_foreground(getpgrp()))
 }
 
+/// Makes `command` ignore SIGTSTP. If that suspended it on its way to another process group, nothing
+/// would continue it, and its start would never end.
+pub(super) fn ignore_ctrl_z(command: &mut Command) {
+    let ignore = || {
+        set_action(Signal::TSTP, libc::SIG_IGN);
+        Ok(())
+    };
+    // SAFETY: between fork and exec, `ignore` only makes a call that is async-signal-safe.
+    unsafe { command.pre_exec(ignore) };
+}
+
 /// Lets this process write to the terminal and take it back from the background. Call it after the
 /// program has started, which must not inherit this.
 pub(super) fn allow_background_output() {

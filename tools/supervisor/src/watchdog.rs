@@ -145,6 +145,7 @@ fn own_binary() -> io::Result<Command> {
     });
     command.arg0(WATCHDOG_NAME).stdin(Stdio::piped());
     command.stdout(Stdio::null()).stderr(Stdio::null());
+    job_control::ignore_ctrl_z(&mut command);
     Ok(command)
 }
 
