@@ -311,7 +311,10 @@ impl Policy {
     /// Check: `generated`.
     fn doubt_suspects(&mut self) {
         for index in 0..self.open.len() {
-            if self.open[index].fault().is_some() && !self.hedging.is_renewal_late {
+            // A pong erases the fault. Any response of a standby would then end the search.
+            let may_be_erased = |it| it != Fault::WrongCluster;
+            if self.open[index].fault().is_some_and(may_be_erased) && !self.hedging.is_renewal_late
+            {
                 self.set_state(index, SILENT);
             }
         }
