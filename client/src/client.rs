@@ -203,9 +203,9 @@ impl Client {
     /// The same client for a thread that runs a current-thread runtime only while it waits for a
     /// call.
     ///
-    /// Make one call at a time, and only calls for keys and transactions: watches and leases need
-    /// a runtime that runs all the time, and locks use [`crate::background::on_waiting_thread`]. A
-    /// second connection that the calls earn stays open until the runtime is dropped.
+    /// Make one call at a time, and only calls for keys and transactions: watches, leases and locks
+    /// need a runtime that runs all the time. A second connection that the calls earn stays open
+    /// until the runtime is dropped.
     #[doc(hidden)]
     pub fn for_waiting_thread(mut self) -> Client {
         self.channel.is_for_waiting_thread = true;

@@ -1,6 +1,6 @@
 //! Requests that run on the thread that waits for them. Once their rate has earned a second
 //! connection, the thread sends the request and reads the response itself, so no other thread
-//! wakes. A lock begins here too, but waits for its turn on the I/O thread.
+//! wakes.
 //!
 //! Each client has one small runtime for this, which runs only while a thread waits. If another
 //! thread uses it, a request runs on the I/O thread instead. A client has this runtime only while

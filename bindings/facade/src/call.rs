@@ -45,14 +45,6 @@ impl<T: Send + 'static> Call<T> {
         Call::of(UntypedCall::Request(view.clone(), start))
     }
 
-    /// A call that acquires or releases a lock.
-    pub(crate) fn lock(
-        view: &Arc<View>,
-        work: impl Future<Output = Result<T>> + Send + 'static,
-    ) -> Call<T> {
-        Call::of(UntypedCall::Lock(view.clone(), erase(work)))
-    }
-
     /// `call` must return a `T`.
     fn of(call: UntypedCall) -> Call<T> {
         Call(ProcessLocal::new(call), PhantomData)

@@ -55,7 +55,7 @@ impl Election {
     /// [`client::Election::campaign`].
     pub fn campaign(&self, value: Bytes, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
+        Call::new(async move {
             let election = this.get()?;
             let won = match limit {
                 None => Some(election.campaign(value).await?),

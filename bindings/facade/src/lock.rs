@@ -85,7 +85,7 @@ impl Lock {
     /// [`client::Lock::try_lock_for`].
     pub fn lock(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
+        Call::new(async move {
             let lock = this.get()?;
             let guard = match limit {
                 None => Some(lock.lock().await?),
@@ -100,9 +100,7 @@ impl Lock {
     /// Takes the lock if it is free.
     pub fn try_lock(&self) -> Call<Option<Guard>> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
-            Ok(held_if_free(&this.client, this.get()?.try_lock().await?))
-        })
+        Call::new(async move { Ok(held_if_free(&this.client, this.get()?.try_lock().await?)) })
     }
 
     fn get(&self) -> Result<client::Lock> {
@@ -146,7 +144,7 @@ pub struct Guard {
 
 struct Facts {
     /// Keeps the client alive, which revokes its leases when the process exits.
-    client: Client,
+    _client: Client,
     fencing_token: i64,
     key: Bytes,
     lease: i64,
@@ -181,7 +179,7 @@ impl Guard {
         let guard = held.guard();
         Guard {
             facts: Arc::new(Facts {
-                client: client.clone(),
+                _client: client.clone(),
                 fencing_token: guard.fencing_token(),
                 key: guard.key().clone(),
                 lease: guard.lease(),
@@ -359,7 +357,7 @@ impl Guard {
     /// the release continues in the background.
     pub fn release(&self) -> Call<()> {
         let releasing = ReleaseOnDrop(self.clone());
-        Call::lock(&self.facts.client.0, async move {
+        Call::new(async move {
             let this = releasing.guard();
             let held = this.get_held()?;
             if !this.facts.released.swap(true, Ordering::Relaxed) {

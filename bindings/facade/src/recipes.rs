@@ -106,7 +106,7 @@ impl RwLock {
     /// waiting.
     pub fn read(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
+        Call::new(async move {
             let rwlock = this.get()?;
             let guard = match limit {
                 None => Some(rwlock.read().await?),
@@ -121,9 +121,7 @@ impl RwLock {
     /// Takes the lock for reading if no writer holds it.
     pub fn try_read(&self) -> Call<Option<Guard>> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
-            Ok(held_if_free(&this.client, this.get()?.try_read().await?))
-        })
+        Call::new(async move { Ok(held_if_free(&this.client, this.get()?.try_read().await?)) })
     }
 
     /// Waits for the lock and takes it for writing.
@@ -132,7 +130,7 @@ impl RwLock {
     /// `LockTimeout`: it was not free within `limit`. A limit of zero tries once, without waiting.
     pub fn write(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
+        Call::new(async move {
             let rwlock = this.get()?;
             let guard = match limit {
                 None => Some(rwlock.write().await?),
@@ -147,9 +145,7 @@ impl RwLock {
     /// Takes the lock for writing if it is free.
     pub fn try_write(&self) -> Call<Option<Guard>> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
-            Ok(held_if_free(&this.client, this.get()?.try_write().await?))
-        })
+        Call::new(async move { Ok(held_if_free(&this.client, this.get()?.try_write().await?)) })
     }
 
     fn get(&self) -> Result<client::RwLock> {
@@ -171,7 +167,7 @@ impl Semaphore {
     /// waiting.
     pub fn acquire(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
+        Call::new(async move {
             let semaphore = this.get()?;
             let guard = match limit {
                 None => Some(semaphore.acquire().await?),
@@ -186,9 +182,7 @@ impl Semaphore {
     /// Takes a permit if one is free.
     pub fn try_acquire(&self) -> Call<Option<Guard>> {
         let this = self.clone();
-        Call::lock(&self.client.0, async move {
-            Ok(held_if_free(&this.client, this.get()?.try_acquire().await?))
-        })
+        Call::new(async move { Ok(held_if_free(&this.client, this.get()?.try_acquire().await?)) })
     }
 
     fn get(&self) -> Result<client::Semaphore> {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_client as client;
-use keystead_client::background::on_waiting_thread;
 use keystead_client::mutex::{Condvar, Mutex};
 
 use crate::error::{Error, Result};
@@ -23,9 +22,6 @@ pub(crate) enum UntypedCall {
     /// A single request of a client, which is sent at once and ends with its response. A thread
     /// that waits for it may run it itself.
     Request(Arc<View>, StartRequest),
-    /// Acquires or releases a lock of a client. A thread that waits for it may send the first
-    /// request itself.
-    Lock(Arc<View>, Work),
 }
 
 /// Creates the request's future for one of the client's connections.
@@ -35,7 +31,7 @@ impl UntypedCall {
     /// The call as work for the I/O thread.
     pub(crate) fn into_work(self) -> Work {
         match self {
-            UntypedCall::Work(work) | UntypedCall::Lock(_, work) => work,
+            UntypedCall::Work(work) => work,
             UntypedCall::Request(client, start) => match client.get() {
                 Ok(client) => start(client),
                 Err(error) => Box::pin(async { Err(error) }),
@@ -58,16 +54,6 @@ impl UntypedCall {
                     return result;
                 }
                 start(here)
-            }
-            UntypedCall::Lock(client, work) => {
-                let small = client.blocking_runtime();
-                if let Some(runtime) = small.take(&inbox) {
-                    let work = Box::pin(on_waiting_thread(work));
-                    let (runtime, result) = runtime.run(&inbox, work, wait_limit)?;
-                    small.put_back(runtime);
-                    return result;
-                }
-                work
             }
         };
         wait_for_io_thread(&inbox, work, wait_limit)

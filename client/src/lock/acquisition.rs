@@ -1,23 +1,18 @@
 //! Acquires a lock: adds a key to the queue, waits for its turn and returns the guard. It runs in
 //! the session's task to the end, even when the caller drops the future, so that it can remove the
 //! key itself. The same task then watches the holder's key.
-//!
-//! A thread that blocks for the lock sends the first request itself. If the lock is free, the
-//! session's task is not involved; in every other case it continues from there.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
-use scopeguard::ScopeGuard;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::guard::Guard;
 use super::queue_entry::{LATE_APPLY_LIMIT, QueueEntry, contenders, removed_while_waiting};
 use super::value::stated_permits;
-use crate::background::is_on_waiting_thread;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
@@ -153,13 +148,6 @@ async fn attempt(
     request: AcquireRequest,
     limit: TimeLimit,
 ) -> Result<Option<Acquired>> {
-    // The session's task may be about to release a competing key. A request from this thread could
-    // overtake that, and find the lock held.
-    let begins_here = is_on_waiting_thread() && {
-        let contenders = client.keys().key(request.contenders.clone());
-        !session.names().any_below(&contenders)
-    };
-
     // With the namespace, because views of one client share their sessions and may reach one lock
     // by different names.
     let name = session.names().take(client.keys().key(request.prefix));
@@ -183,11 +171,7 @@ async fn attempt(
         with: request.with,
         limit: limit.on_clock_of(client.tasks().executor().runtime()),
     };
-    if begins_here {
-        Box::pin(acquisition.begin_on_this_thread(reply)).await;
-    } else {
-        session.run(acquisition.run(reply));
-    }
+    session.run(acquisition.run(reply));
     acquired
         .await
         .unwrap_or_else(|_| Err(session_lost(Loss::Revoked)))
@@ -203,66 +187,14 @@ struct Acquisition {
 
 type Reply = oneshot::Sender<Result<Option<Acquired>>>;
 
-/// What the response to a request to join the queue means. `None` when the lock is held and the
-/// request does not wait.
-type Enqueued = Result<Option<Acquired>>;
-
 impl Acquisition {
-    async fn run(self, reply: Reply) {
+    async fn run(mut self, mut reply: Reply) {
         if reply.is_closed() {
             self.entry.forget();
             return;
         }
-        let turn = self.new_turn();
-        self.finish(turn, None, reply).await;
-    }
 
-    /// Sends the first request from a waiting thread, and replies if the lock is free. Otherwise,
-    /// and if the future is dropped, leaves the rest to the session's task.
-    async fn begin_on_this_thread(self, reply: Reply) {
-        let client = self.entry.client.clone().for_waiting_thread();
-        let session = self.entry.session.clone();
-        let turn = self.new_turn();
-        let txn = self.enqueue_txn(&turn);
-
-        let begun = scopeguard::guard((self, turn, reply), |(mut this, turn, reply)| {
-            // The task repeats the request, and so learns which key it must remove.
-            this.entry.may_be_created_late = true;
-            session.run(this.finish(turn, None, reply));
-        });
-        let response = client.txn(txn).await;
-        let (mut this, mut turn, reply) = ScopeGuard::into_inner(begun);
-
-        let first = response.map(|done| this.read(done, &mut turn));
-        match first {
-            Ok(Ok(Some((guard, results)))) if this.owns(&turn) && session.usable().is_ok() => {
-                guard.watch_key_later();
-                drop(reply.send(Ok(Some((guard, results)))));
-            }
-            first => session.run(this.finish(turn, Some(first), reply)),
-        }
-    }
-
-    fn new_turn(&self) -> Turn {
-        let entry = &self.entry;
-        // The waiter of a lock needs only one watch, so sharing would save nothing.
-        let waiters = if entry.permits > 1 && self.when_held != WhenHeld::GiveUp {
-            entry.client.shared_state(entry.contenders.clone())
-        } else {
-            Arc::default()
-        };
-        Turn::new(&waiters)
-    }
-
-    /// Whether the response that created the key shows that it owns the lock.
-    fn owns(&self, turn: &Turn) -> bool {
-        turn.view.as_ref().is_some_and(|it| self.entry.owns_in(it))
-    }
-
-    /// Acquires the lock, replies and watches the key. `first` is the result of the first request,
-    /// if the caller has sent that.
-    async fn finish(mut self, turn: Turn, first: Option<Result<Enqueued>>, mut reply: Reply) {
-        match self.acquire(turn, first, &mut reply).await {
+        match self.acquire(&mut reply).await {
             Ok(Some((guard, results))) if self.when_held != WhenHeld::Join => {
                 let watch = guard.watch_key();
                 let _ = reply.send(Ok(Some((guard, results))));
@@ -272,22 +204,25 @@ impl Acquisition {
         }
     }
 
-    async fn acquire(
-        &mut self,
-        mut turn: Turn,
-        first: Option<Result<Enqueued>>,
-        reply: &mut Reply,
-    ) -> Result<Option<Acquired>> {
-        let (is_semaphore, when_held) = (self.entry.permits > 1, self.when_held);
+    async fn acquire(&mut self, reply: &mut Reply) -> Result<Option<Acquired>> {
+        let (entry, when_held) = (&self.entry, self.when_held);
+        let is_semaphore = entry.permits > 1;
+        // The waiter of a lock needs only one watch, so sharing would save nothing.
+        let waiters = if is_semaphore && when_held != WhenHeld::GiveUp {
+            entry.client.shared_state(entry.contenders.clone())
+        } else {
+            Arc::default()
+        };
+        let mut turn = Turn::new(&waiters);
 
         // From here on, dropping the guard removes the key.
-        let (guard, results) = match self.enqueue(&mut turn, first, reply).await? {
+        let (guard, results) = match self.enqueue(&mut turn, reply).await? {
             Some(enqueued) if when_held != WhenHeld::Join => enqueued,
             other => return Ok(other),
         };
-        let owns = match when_held {
-            _ if self.owns(&turn) => true,
-            WhenHeld::GiveUp => false,
+        let owns = match &turn.view {
+            Some(view) if self.entry.owns_in(view) => true,
+            _ if when_held == WhenHeld::GiveUp => false,
             _ => tokio::select! {
                 owns = self.wait(&mut turn) => owns?,
                 loss = self.entry.session.validity().lost() => return Err(session_lost(loss)),
@@ -321,21 +256,16 @@ impl Acquisition {
     }
 
     /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain
-    /// whether the key exists, which is safe because only this acquisition creates it.
-    async fn enqueue(
-        &mut self,
-        turn: &mut Turn,
-        mut first: Option<Result<Enqueued>>,
-        reply: &Reply,
-    ) -> Enqueued {
+    /// whether the key exists, which is safe because only this task creates it. `None` when the
+    /// lock is held and the request does not wait.
+    async fn enqueue(&mut self, turn: &mut Turn, reply: &Reply) -> Result<Option<Acquired>> {
         let mut failures = 0;
         let enqueued = loop {
-            let attempted = match first.take() {
-                Some(first) => first,
-                None => self.try_to_enqueue(turn).await,
-            };
-            match attempted {
-                Ok(enqueued) => break enqueued,
+            if let Err(error) = self.entry.session.usable() {
+                break Err(error);
+            }
+            match self.entry.client.txn(self.enqueue_txn(turn)).await {
+                Ok(done) => break self.read(done, turn),
                 Err(error) => {
                     self.entry.may_be_created_late |= error.outcome == Outcome::Unknown;
                     if !self.entry.may_be_created_late || !is_transient(&error) || reply.is_closed()
@@ -356,12 +286,6 @@ impl Acquisition {
             _ => self.entry.forget(),
         }
         enqueued
-    }
-
-    async fn try_to_enqueue(&mut self, turn: &mut Turn) -> Result<Enqueued> {
-        self.entry.session.usable()?;
-        let done = self.entry.client.txn(self.enqueue_txn(turn)).await?;
-        Ok(self.read(done, turn))
     }
 
     /// Creates the key unless it exists, and reads the oldest keys of the queue. In a short queue,
@@ -410,7 +334,7 @@ impl Acquisition {
         }
     }
 
-    fn read(&mut self, mut done: TxnResult, turn: &mut Turn) -> Enqueued {
+    fn read(&mut self, mut done: TxnResult, turn: &mut Turn) -> Result<Option<Acquired>> {
         let results = done.results.split_off(2);
         let [own, OpResult::Range(oldest)] = &done.results[..] else {
             return Err(Error::invalid_response("the response lacks the queue"));

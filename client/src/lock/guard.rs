@@ -7,13 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tonic::Code;
 
 use super::ownership::{KeyChange, Ownership};
 use super::queue_entry::{QueueEntry, lost};
 use super::value::handover_lease;
-use crate::background::is_on_waiting_thread;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
@@ -67,14 +66,7 @@ impl Guard {
             is_taken_away.then_some(KeyChange::TakenAway { lease: kv.lease })
         };
         let (client, key) = (self.entry.client.clone(), self.key().clone());
-        let ownership = self.ownership.clone();
-        ownership.watch_since(Instant::now(), client, key, judge)
-    }
-
-    /// Runs [`Guard::watch_key`] in the session's task, unless the guard is released before.
-    pub(super) fn watch_key_later(&self) {
-        let session = &self.entry.session;
-        session.postpone(self.entry.create_revision, self.watch_key());
+        self.ownership.clone().watch(client, key, judge)
     }
 
     /// A number that is higher for every later holder: the create revision of the key. Send it with
@@ -129,10 +121,7 @@ impl Guard {
     /// Releases the lock without waiting, as dropping the guard does. Does nothing if it was
     /// released before.
     pub fn release_in_background(&self) {
-        let Some(entry) = self.take_entry() else {
-            return;
-        };
-        entry.release_in_background(|outcome| {
+        self.give_back(|outcome| {
             if let Err(error) = outcome {
                 tracing::debug!(%error, "a guard was not released; its key ends with the lease");
             }
@@ -209,17 +198,9 @@ impl Guard {
     pub(crate) async fn release(&self) -> Result<()> {
         let loss = self.state().loss();
         let (reply, released) = oneshot::channel();
-        let report = |outcome| drop(reply.send(outcome));
-        let released = async {
-            match self.take_entry() {
-                Some(entry) if loss.is_none() && is_on_waiting_thread() => {
-                    Box::pin(entry.release_on_this_thread(report)).await;
-                }
-                Some(entry) => entry.release_in_background(report),
-                None => drop(report),
-            }
-            released.await
-        };
+        self.give_back(|outcome| {
+            let _ = reply.send(outcome);
+        });
 
         let deadline = self.entry.client.call_options().deadline;
         match timeout(deadline, released).await {
@@ -238,6 +219,13 @@ impl Guard {
         }
     }
 
+    /// Releases the lock in the session's task and passes the outcome to `report`.
+    fn give_back(&self, report: impl FnOnce(Result<bool>) + Send + 'static) {
+        if let Some(entry) = self.take_entry() {
+            entry.release_in_background(report);
+        }
+    }
+
     /// Ends the hold and returns the entry, which the caller must remove. Only the first call does
     /// so: after it, the key's name may belong to another guard.
     pub(crate) fn take_entry(&self) -> Option<QueueEntry> {
@@ -245,9 +233,7 @@ impl Guard {
             return None;
         }
         self.ownership.end();
-        let entry = self.entry.clone();
-        drop(entry.session.take_postponed(entry.create_revision));
-        Some(entry)
+        Some(self.entry.clone())
     }
 }
 

@@ -7,14 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::sleep;
 
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
 use crate::session::clock::BootInstant;
-use crate::session::postponed;
 use crate::session::task::SessionHandle;
 use crate::session_state::{Loss, SessionState};
 use crate::watch::Watch;
@@ -22,8 +21,6 @@ use crate::watch::notice::{EventKind, Notice, ResetCause};
 
 /// A holder starts to watch its key after this time, so that a short hold costs no further request.
 const WATCH_AFTER: Duration = Duration::from_millis(500);
-// Postponing the watch must not delay it.
-const _: () = assert!(postponed::MAX_DELAY.as_nanos() <= WATCH_AFTER.as_nanos());
 
 /// The time for which this process holds something through a key and a session. Clones share it.
 #[derive(Clone)]
@@ -106,19 +103,8 @@ impl Ownership {
         key: Bytes,
         judge: impl Fn(&KeyValue) -> Option<KeyChange>,
     ) {
-        self.watch_since(Instant::now(), client, key, judge).await;
-    }
-
-    /// Like [`Ownership::watch`], for an ownership that began at `since`.
-    pub(super) async fn watch_since(
-        self,
-        since: Instant,
-        client: Client,
-        key: Bytes,
-        judge: impl Fn(&KeyValue) -> Option<KeyChange>,
-    ) {
         let changed = async {
-            sleep_until(since + WATCH_AFTER).await;
+            sleep(WATCH_AFTER).await;
             // Boxed, so that a short hold does not allocate the memory of a watch.
             Box::pin(until_changed(&client, &key, &judge)).await
         };

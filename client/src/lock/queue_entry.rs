@@ -9,8 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::DeleteRangeRequest;
 use keystead_proto::mvccpb::KeyValue;
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::sleep;
 use tonic::Code;
 
 use super::value::stated_permits;
@@ -18,7 +17,6 @@ use super::wait::until_any_deleted;
 use crate::backoff::ATTEMPTS;
 use crate::channel::rpc;
 use crate::client::Client;
-use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
@@ -38,9 +36,6 @@ pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
 /// A client watches a whole queue only while the waiters ahead of it exceed the permits by at most
 /// this many. So a release wakes a bounded number of clients, however long the queue is.
 const SHORT_QUEUE: usize = 7;
-/// The session's task takes over a release this long after its deadline. By then a thread that is
-/// not held up has ejected a silent member, so the next attempt goes to another one.
-const TAKEOVER_DELAY: Duration = Duration::from_millis(500);
 
 /// A key in the queue.
 #[derive(Clone)]
@@ -208,61 +203,15 @@ impl QueueEntry {
         session.run(async move { report(self.release().await) });
     }
 
-    /// Like [`QueueEntry::release_in_background`], but makes the first attempt on a waiting thread.
-    /// The session's task takes over if that fails, is dropped or outlasts its deadline. So the
-    /// release also completes while the thread runs a signal handler, which may wait for this lock.
-    pub(super) async fn release_on_this_thread(
-        self,
-        report: impl FnOnce(Result<bool>) + Send + 'static,
-    ) {
-        let (client, txn) = (self.client.clone().for_waiting_thread(), self.release_txn());
-        let (session, id) = (self.session.clone(), self.create_revision);
-        let takeover = deadline::after(client.call_options().deadline) + TAKEOVER_DELAY;
-        let (respond, response) = oneshot::channel();
-        session.postpone(id, async move {
-            let first = timeout_at(takeover, response).await.ok();
-            report(self.finish_release(first.and_then(|it| it.ok())).await);
-        });
-        scopeguard::defer! {
-            if let Some(finish) = session.take_postponed(id) {
-                session.run(finish);
-            }
-        }
-
-        let first = client.txn(txn).await.map(|done| done.succeeded);
-        let is_released = first.is_ok();
-        let _ = respond.send(first);
-        if is_released && let Some(finish) = session.take_postponed(id) {
-            finish.await;
-        }
-    }
-
-    /// Like [`QueueEntry::release`], after a first attempt. `None` if that was abandoned.
-    async fn finish_release(self, first: Option<Result<bool>>) -> Result<bool> {
-        let may_have_removed = match first {
-            Some(Ok(existed)) => {
-                self.forget();
-                return Ok(existed);
-            }
-            Some(Err(error)) => error.outcome == Outcome::Unknown,
-            None => true,
-        };
-        // Boxed, so that the usual release does not allocate the memory of a second request.
-        Ok(Box::pin(self.release()).await? || may_have_removed)
-    }
-
-    /// Deletes the entry, but not a later key of the same name. So it is safe to repeat.
-    fn release_txn(&self) -> Txn {
-        let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
-        Txn::when([self.owner()]).then([delete])
-    }
-
-    /// Removes the entry. Returns true if it existed.
+    /// Removes the entry, but not a later key of the same name. Returns true if it existed.
     ///
     /// # Errors
     /// `LockLost`: the session has ended. Transient failures are retried until then. After a loss
     /// or a refusal, the removal continues in the background.
     async fn release(self) -> Result<bool> {
+        let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
+        let txn = Txn::when([self.owner()]).then([delete]);
+
         let mut failures = 0;
         let mut unknown = false;
         loop {
@@ -274,7 +223,7 @@ impl QueueEntry {
                 }
                 return Err(lost(loss));
             }
-            match self.client.txn(self.release_txn()).await {
+            match self.client.txn(txn.clone()).await {
                 Ok(done) => {
                     self.forget();
                     // An earlier attempt with an unknown outcome may have removed the key.

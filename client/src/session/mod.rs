@@ -36,7 +36,6 @@ pub(crate) mod clock;
 pub(crate) mod lease_validity;
 mod ledger;
 pub(crate) mod names;
-pub(crate) mod postponed;
 mod renewal;
 mod renewal_link;
 pub(crate) mod shared;

@@ -2,14 +2,14 @@
 //! the prefix and the lease's id. Further keys below the same prefix get a suffix, so that two
 //! guards of one session also exclude each other.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 use crate::mutex::Mutex;
 use bytes::Bytes;
 
 /// The numbers in use below each prefix.
 #[derive(Default)]
-pub(crate) struct Names(Mutex<BTreeMap<Bytes, BTreeSet<u32>>>);
+pub(crate) struct Names(Mutex<HashMap<Bytes, BTreeSet<u32>>>);
 
 /// A key reserved for one user until it is freed. It must be freed only when the key certainly does
 /// not exist. Otherwise it remains reserved until the session ends.
@@ -28,13 +28,6 @@ impl Names {
         let number = number.expect("fewer names are used than there are numbers");
         used.insert(number);
         Name { prefix, number }
-    }
-
-    /// Whether a key of this session may exist below `prefix`.
-    pub(crate) fn any_below(&self, prefix: &Bytes) -> bool {
-        let all = self.0.lock();
-        let next = all.range::<Bytes, _>(prefix..).next();
-        next.is_some_and(|(used, _)| used.starts_with(prefix))
     }
 
     /// Frees a name whose key does not exist and cannot be created any more.

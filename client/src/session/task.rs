@@ -14,7 +14,6 @@ use tonic::Code;
 
 use super::lease_validity::LeaseValidity;
 use super::names::Names;
-use super::postponed::{MAX_DELAY, Postponed};
 use super::renewal::KeepaliveGuard;
 use super::slots::Slots;
 use crate::background::Tasks;
@@ -36,7 +35,6 @@ pub(crate) struct SessionHandle {
     validity: Arc<LeaseValidity>,
     names: Names,
     slots: Slots,
-    postponed: Postponed,
     /// Sends orders to the task. There is at most one for each acquisition and each guard, which
     /// bounds the queue.
     orders: UnboundedSender<Order>,
@@ -86,7 +84,6 @@ impl SessionHandle {
             slots: Slots::new(validity.lease()),
             validity,
             names: Names::default(),
-            postponed: Postponed::default(),
             orders,
             closed: AtomicBool::new(false),
             closed_with_client: AtomicBool::new(false),
@@ -115,28 +112,6 @@ impl SessionHandle {
         let _ = self
             .orders
             .send(Order::Run(Box::pin(Tasks::background(job))));
-    }
-
-    /// Like [`SessionHandle::run`], but the job may start up to [`MAX_DELAY`] later.
-    pub(crate) fn postpone(
-        self: &Arc<Self>,
-        id: i64,
-        job: impl Future<Output = ()> + Send + 'static,
-    ) {
-        if self.postponed.add(id, Box::pin(job)) {
-            let session = Arc::downgrade(self);
-            self.run(async move {
-                sleep(MAX_DELAY).await;
-                if let Some(session) = session.upgrade() {
-                    session.postponed.take_all().for_each(|it| session.run(it));
-                }
-            });
-        }
-    }
-
-    /// Takes a postponed job back, unless it has started.
-    pub(crate) fn take_postponed(&self, id: i64) -> Option<Job> {
-        self.postponed.take(id)
     }
 
     /// # Errors
