@@ -28,7 +28,7 @@ public:
         release_readers();
     }
 
-    /// Applies the changes until the cache ends. Without `start`, it opens the cache first.
+    /// Applies the changes until the cache ends. Opens the cache first, unless `start` has done that.
     void follow() {
         try {
             if (!changes_ && !open()) release_readers();
@@ -68,7 +68,7 @@ public:
     }
 
 private:
-    /// Returns whether the cache has its keys, which it lacks after an offline start.
+    /// Opens the cache. Returns whether it has loaded the key, which is not yet so after an offline start.
     bool open() {
         Cache cache = Call<Cache>(opening_, object<Cache>).wait();
         changes_.emplace(cache.subscribe());
