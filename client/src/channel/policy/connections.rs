@@ -184,7 +184,8 @@ impl Policy {
         if awaits_renewal && proof < Proof::HasLeader {
             return;
         }
-        // It ends the stream of renewals without a reason. Check: `generated`.
+        // A member without a leader breaks off renewals, but still serves local reads. So these do
+        // not clear that fault. Check: `generated`.
         if has_session && open.fault() == Some(Fault::Failed) && proof == Proof::Responds {
             return;
         }
