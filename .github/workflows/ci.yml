@@ -35,7 +35,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-version: 2.9.0-0, init-shell: none }
       - run: tests/run lints
-      - run: rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-musl && tests/platforms/typecheck
+      - run: rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-musl && tests/release/platforms/typecheck
       - run: tests/lint/dependencies advisories
       - run: packaging/crates package
 
@@ -83,8 +83,8 @@ jobs:
         with: { python-version: "3.13" }
       - run: cargo test --locked --lib --package=keystead-{client,lookup,platform,probes}
       - run: packaging/release --profile quick --assemble macos-aarch64
-      - run: tests/platforms/scenario target/packages macos-aarch64
-      - run: python3 tests/platforms/lock_example.py target/packages macos-aarch64
+      - run: tests/release/platforms/scenario target/packages macos-aarch64
+      - run: python3 tests/release/platforms/lock_example.py target/packages macos-aarch64
 
   # No member runs on Windows, so these are tests that need none.
   windows:
@@ -124,7 +124,7 @@ jobs:
       - run: rustup target add ${{ matrix.target }} && rustup component add llvm-tools
       - run: packaging/release ${{ matrix.platform }}
       - if: matrix.platform != 'windows-x86_64'
-        run: tests/platforms/scenario target/packages ${{ matrix.platform }}
+        run: tests/release/platforms/scenario target/packages ${{ matrix.platform }}
       - uses: actions/upload-artifact@v4
         with:
           name: part-${{ matrix.platform }}
@@ -166,6 +166,6 @@ jobs:
       - uses: actions/download-artifact@v5
         with: { name: release, path: release }
       - if: runner.os != 'Windows'
-        run: python tests/platforms/lock_example.py release ${{ matrix.platform }}
+        run: python tests/release/platforms/lock_example.py release ${{ matrix.platform }}
       - if: runner.os == 'Windows'
         run: python -m pip install --no-index --find-links release keystead && python -c 'import keystead'

@@ -170,7 +170,7 @@
           <environmentVariables><KEYSTEAD_BIN>${project.build.directory}/keystead</KEYSTEAD_BIN></environmentVariables>
         </configuration>
       </plugin>
-      <!-- For tests/holders/run. -->
+      <!-- For tests/checkers/holders/run. -->
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
         <version>3.8.1</version>

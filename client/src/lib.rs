@@ -267,7 +267,7 @@
 // An exhaustive struct can never get a field. Those that expect this lint were released that way.
 #![warn(clippy::exhaustive_structs)]
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

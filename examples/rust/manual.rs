@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use keystead_client::*;
 
-const EDITS: &str = include_str!("../../tests/docs/configuration-edits.txt");
+const EDITS: &str = include_str!("../../tests/ecosystem/docs/configuration-edits.txt");
 
 fn url() -> String {
     std::env::var("ETCDCTL_ENDPOINTS").expect("ETCDCTL_ENDPOINTS specifies a member for tests")

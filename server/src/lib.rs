@@ -3,7 +3,7 @@
 //! [`RunningMember`] starts and stops a member; `keystead serve` runs one in its process. Storage,
 //! the replicated state, consensus and bootstrap are crates of their own below this one.
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

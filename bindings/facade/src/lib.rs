@@ -21,7 +21,7 @@
 
 #![allow(unsafe_code, reason = "system calls and the language boundaries")]
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

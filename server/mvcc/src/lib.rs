@@ -4,7 +4,7 @@
 //! thread that makes rows durable; a store has one of each. The crate uses no protobuf messages, no
 //! async code and no Raft types, and what it stores never depends on a clock.
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

@@ -1,4 +1,4 @@
-//! Prints the entries of a member's write-ahead log, for `tests/robustness`.
+//! Prints the entries of a member's write-ahead log, for `tests/checkers/robustness`.
 //!
 //! `dump_log DIRECTORY` prints one line per entry: its index, its term, and each of its records as
 //! `KIND:PAYLOAD`, with the payload in base64. The last entries may be uncommitted. Opening a log

@@ -1,4 +1,4 @@
-//! Runs members in a simulation, for tests/simulation: on one thread, in simulated time, with
+//! Runs members in a simulation, for tests/checkers/simulation: on one thread, in simulated time, with
 //! turmoil's network and a log on simulated files. Built only with the feature `simulation`, and
 //! active only on threads that called [`enter`].
 //!

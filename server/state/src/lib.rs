@@ -5,7 +5,7 @@
 //! random numbers or I/O other than the store. [`check`] contains the checks that services run
 //! before they propose a request.
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

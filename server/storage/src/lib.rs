@@ -9,7 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

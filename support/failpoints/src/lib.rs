@@ -1,7 +1,7 @@
 //! Known bugs that can be enabled to prove that the tests detect them. Each is one `if` at the
 //! place where the bug would occur.
 //!
-//! `tests/failpoints/run` enables one bug at a time with the environment variable
+//! `tests/checkers/failpoints/run` enables one bug at a time with the environment variable
 //! `KEYSTEAD_FAILPOINT` and requires that the test for this place fails. The bugs exist only with
 //! debug assertions and the feature `enabled`, which `keystead-tests` turns on. Otherwise
 //! `failpoint!` is the constant `false`.
@@ -221,7 +221,7 @@ mod switch {
     });
 
     /// Whether `failpoint` is enabled in this process. The first hit prints a line.
-    /// `tests/failpoints/run` requires this line, to be sure that the test reached the bug.
+    /// `tests/checkers/failpoints/run` requires this line, to be sure that the test reached the bug.
     pub fn enabled(failpoint: Failpoint) -> bool {
         static REPORTED: Once = Once::new();
         let hit = CHOSEN.as_ref().filter(|(_, it)| *it == failpoint);

@@ -1,5 +1,5 @@
 //! Members whose data have another history than their cluster's, and the recovery from quorum loss.
-//! `tests/cluster_roles` searches for such cases on a cluster of `keystead init`.
+//! `tests/checkers/cluster_roles` searches for such cases on a cluster of `keystead init`.
 
 use std::collections::BTreeMap;
 use std::process::Command;

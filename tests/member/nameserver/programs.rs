@@ -22,7 +22,7 @@ pub async fn from_conda(name: &str, version: &str) -> Option<PathBuf> {
     let mut bash = std::process::Command::new("bash");
     bash.args([
         "-c",
-        r#". tests/harness/tools && from_conda "$0" "$1""#,
+        r#". tests/support/harness/tools && from_conda "$0" "$1""#,
         name,
         version,
     ]);

@@ -18,7 +18,7 @@ use super::enable_downgrade;
 /// The keys whose writes each member has acknowledged.
 type Acknowledged = Arc<[Mutex<Vec<String>>; 3]>;
 
-const LAST_RELEASE: &str = include_str!("../../compatibility/last-release").trim_ascii();
+const LAST_RELEASE: &str = include_str!("../../release/compatibility/last-release").trim_ascii();
 /// It supports only format 1, and predates the directory `member/`.
 const FIRST_FORMAT_RELEASE: &str = "2611bff";
 

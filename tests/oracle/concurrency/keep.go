@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// keep is the counterpart of tests/holders/programs/keeper.rs, with the same arguments and output.
+// keep is the counterpart of tests/checkers/holders/programs/keeper.rs, with the same arguments and output.
 func keep(ttls string, profiles []string) error {
 	var holding, checked sync.WaitGroup
 	stop := make(chan struct{})

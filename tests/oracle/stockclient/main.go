@@ -1,4 +1,4 @@
-// Stockclient runs clientv3 with its default settings for tests/stock_clients, whose clients.py
+// Stockclient runs clientv3 with its default settings for tests/checkers/stock_clients, whose clients.py
 // describes the arguments, the input and the output.
 package main
 

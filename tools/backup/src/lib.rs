@@ -36,7 +36,7 @@
 //!
 //! docs/storage-format.md describes the stored bytes.
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
+// Known bugs, which only builds for tests contain: see tests/checkers/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;
 

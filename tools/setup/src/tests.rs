@@ -1,4 +1,4 @@
-//! Tests of the directory alone. `tests/docs/test_cluster.py` runs members from it.
+//! Tests of the directory alone. `tests/ecosystem/docs/test_cluster.py` runs members from it.
 
 use std::collections::BTreeMap;
 use std::fs;

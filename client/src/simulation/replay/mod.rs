@@ -77,7 +77,7 @@ fn isolated(test: &str, seed: u64) -> Command {
     command.args(["--exact", test, "--include-ignored", "--nocapture", "-q"]);
     command.env(ISOLATED, "1");
     command.env("KEYSTEAD_SEED", seed.to_string());
-    // tests/failpoints/run also reads the stderr of a test that it had to kill.
+    // tests/checkers/failpoints/run also reads the stderr of a test that it had to kill.
     command.stderr(Stdio::inherit());
     command
 }

@@ -132,7 +132,7 @@ impl Drop for Seaweed {
 }
 
 fn install() -> Option<PathBuf> {
-    let script = ". tests/harness/tools && from_conda weed 4.18 seaweedfs";
+    let script = ". tests/support/harness/tools && from_conda weed 4.18 seaweedfs";
     let mut bash = Command::new("bash");
     bash.args(["-c", script])
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));

@@ -142,7 +142,8 @@ async fn kube_apiserver_becomes_ready_with_56_mb_of_secrets_on_a_member_with_512
 }
 
 async fn kube_apiserver() -> Option<String> {
-    let script = ". tests/harness/tools && from_conda kube-apiserver 1.34.3 kubernetes-server";
+    let script =
+        ". tests/support/harness/tools && from_conda kube-apiserver 1.34.3 kubernetes-server";
     let mut bash = Command::new("bash");
     bash.args(["-c", script]);
     let found = bash

@@ -1,4 +1,4 @@
-// A follower in Kotlin. tests/holders/followers.py runs it, and describes what it does.
+// A follower in Kotlin. tests/checkers/holders/followers.py runs it, and describes what it does.
 package follower
 
 import io.keystead.Client
