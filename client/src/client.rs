@@ -9,20 +9,20 @@ use prost::Message;
 use tokio::time::Instant;
 
 use crate::background::Tasks;
-use crate::channel::{Boxed, Channel, Rpc};
-use crate::connection_status::ConnectionStatus;
-use crate::deadline;
-use crate::error::{Code, Error, Kind, Result};
-use crate::mutex::Mutex;
-use crate::namespace::Namespace;
-use crate::options::CallOptions;
+use crate::config::options::CallOptions;
+use crate::config::settings::{BulkDeadline, Settings};
+use crate::engine::channel::{Boxed, Channel, Rpc};
+use crate::engine::session::shared::Sessions;
+use crate::engine::session::task::SessionHandle;
+use crate::engine::wait_queue::deletions::QueueWatches;
+use crate::engine::wait_queue::shared::SharedStates;
+use crate::engine::watch::stream::StreamHandles;
 use crate::process::Process;
-use crate::session::shared::Sessions;
-use crate::session::task::SessionHandle;
-use crate::settings::{BulkDeadline, Settings};
-use crate::wait_queue::deletions::QueueWatches;
-use crate::wait_queue::shared::SharedStates;
-use crate::watch::stream::StreamHandles;
+use crate::types::connection_status::ConnectionStatus;
+use crate::types::deadline;
+use crate::types::error::{Code, Error, Kind, Result};
+use crate::types::mutex::Mutex;
+use crate::types::namespace::Namespace;
 
 /// A client of one cluster. Clones are cheap and share the connections.
 ///

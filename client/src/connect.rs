@@ -4,10 +4,10 @@ use std::path::Path;
 
 use crate::background::Executor;
 use crate::client::Client;
-use crate::error::Result;
-use crate::options::ConnectOptions;
-use crate::profile::{self, LiveProfile};
-use crate::settings::{Extras, Settings};
+use crate::config::options::ConnectOptions;
+use crate::config::profile::{self, LiveProfile};
+use crate::config::settings::{Extras, Settings};
+use crate::types::error::Result;
 
 impl Client {
     /// Connects to a randomly chosen endpoint, so that many clients spread over the members.

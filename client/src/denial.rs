@@ -5,9 +5,9 @@ use keystead_proto::etcdserverpb::TxnRequest;
 use keystead_proto::etcdserverpb::request_op::Request;
 
 use crate::client::Client;
-use crate::error::{Error, Kind};
-use crate::key_range::KeyRange;
-use crate::settings::Login;
+use crate::config::settings::Login;
+use crate::types::error::{Error, Kind};
+use crate::types::key_range::KeyRange;
 
 /// Separates the server's text from what the client adds.
 const DETAILS: &str = " (for ";
@@ -117,7 +117,7 @@ pub(crate) fn describe(key: &Bytes, end: &Bytes) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::options::{ConnectOptions, Credentials};
+    use crate::config::options::{ConnectOptions, Credentials};
 
     #[test]
     fn a_token_is_neither_shown_nor_given_a_user_name() {

@@ -11,15 +11,15 @@ use futures_core::{FusedStream, Stream};
 use keystead_proto::mvccpb::KeyValue;
 
 use crate::cache::subscription::{CacheNotice, Subscription};
-use crate::channel::Boxed;
 use crate::election::observe::{LeaderEvent, Observer};
-use crate::error::Result;
+use crate::engine::channel::Boxed;
+use crate::engine::watch::notice::Notice;
 use crate::kv::scan::Scanner;
 use crate::maintenance::snapshot::Snapshot;
 use crate::registry::endpoint::Endpoint;
 use crate::registry::resolver::Resolver;
-use crate::watch::notice::Notice;
-use crate::watcher::Watcher;
+use crate::types::error::Result;
+use crate::watch::Watcher;
 
 /// A [`Stream`] that owns its source, such as a [`Watcher`]. It ends with the source, or after its
 /// first error.

@@ -299,7 +299,7 @@ mod connect;
 mod kv;
 mod offline_start;
 mod txn;
-mod watcher;
+mod watch;
 
 mod cache;
 mod election;
@@ -317,46 +317,28 @@ mod auth;
 mod cluster;
 mod maintenance;
 
-mod backoff;
-mod channel;
-mod compat;
-mod connection_status;
-mod deadline;
+mod config;
 mod denial;
-mod endpoints;
-mod error;
+mod engine;
 mod event_stream;
-mod header;
-mod key_range;
-mod namespace;
-#[cfg(feature = "serde")]
-mod option_text;
-mod options;
 mod platform;
 mod process;
-mod session;
-mod session_state;
-mod settings;
 #[cfg(all(test, unix))]
 mod simulation;
-mod status_codes;
-mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod time_limit;
-mod ttl;
-mod wait_queue;
-mod watch;
+mod types;
 
 // For the bindings and the command line.
 #[doc(hidden)]
 pub mod background;
 #[doc(hidden)]
-pub mod mutex;
-#[doc(hidden)]
-pub mod profile;
-#[doc(hidden)]
 pub mod relay;
+#[doc(hidden)]
+pub use config::profile;
+#[doc(hidden)]
+pub use types::mutex;
 
 pub use auth::roles::{Access, Permission, Role, Roles};
 pub use auth::status::AuthStatus;
@@ -364,18 +346,22 @@ pub use auth::users::{User, Users};
 pub use bytes;
 pub use cache::subscription::{CacheNotice, Subscription};
 pub use cache::{Cache, CacheOptions, CacheView};
-pub use channel::srv::look_up_endpoints;
 pub use client::Client;
 pub use cluster::members::{AddedMember, Member, Members};
+#[doc(hidden)]
+pub use config::endpoints::split_endpoints;
+pub use config::options::{CallOptions, ConnectOptions, Credentials, Identity, Tls};
+pub use config::telemetry::{
+    Attempt, Call, ConnectionChange, ConnectionEvent, Failed, SessionChange, Telemetry,
+    TelemetrySink, WatchChange, WatchEvent,
+};
 pub use connect::ClientBuilder;
-pub use connection_status::ConnectionStatus;
 pub use election::observe::{LeaderEvent, Observer};
 pub use election::{Election, Leadership};
-#[doc(hidden)]
-pub use endpoints::split_endpoints;
-pub use error::{Code, Error, Kind, Outcome, Result};
+pub use engine::channel::srv::look_up_endpoints;
+pub use engine::watch::notice::{Event, EventKind, Lag, Notice, ResetCause};
+pub use engine::watch::{OnGap, Watch};
 pub use event_stream::EventStream;
-pub use header::Header;
 pub use job::Job;
 #[cfg(feature = "cron")]
 pub use job::cron::Cron;
@@ -383,7 +369,6 @@ pub use job::record::JobResult;
 pub use job::run::JobRun;
 pub use job::status::{JobState, JobStatus};
 pub use job::tick::Tick;
-pub use key_range::KeyRange;
 pub use keystead_proto::mvccpb::KeyValue;
 #[doc(hidden)]
 pub use keystead_tls::{fork_gate, text_file};
@@ -408,10 +393,6 @@ pub use maintenance::downgrade::{ClusterVersion, DowngradeStep};
 pub use maintenance::hash::Hash;
 pub use maintenance::snapshot::{SavedSnapshot, Snapshot, SnapshotProgress};
 pub use maintenance::status::{Downgrade, Status};
-/// The earlier name of [`mutex`].
-#[doc(hidden)]
-pub use mutex as locks;
-pub use options::{CallOptions, ConnectOptions, Credentials, Identity, Tls};
 #[doc(hidden)]
 pub use platform::process as host_process;
 #[doc(hidden)]
@@ -443,20 +424,21 @@ pub use registry::services::Service;
 pub use registry::skipped::SkippedKeys;
 pub use registry::state::RegistrationState;
 pub use serde_json;
-pub use session_state::{Loss, SessionState};
-pub use telemetry::{
-    Attempt, Call, ConnectionChange, ConnectionEvent, Failed, SessionChange, Telemetry,
-    TelemetrySink, WatchChange, WatchEvent,
-};
 pub use txn::compare::{Compare, Operand, Relation};
 pub use txn::once::{Once, OnceResult};
 pub use txn::stm::{Isolation, Stm, StmRuns};
 pub use txn::swap::{Change, Expected, Swap, Swapped};
 pub use txn::update::Updater;
 pub use txn::{Op, OpResult, Txn, TxnResult};
-pub use watch::notice::{Event, EventKind, Lag, Notice, ResetCause};
-pub use watch::{OnGap, Watch};
-pub use watcher::Watcher;
+pub use types::connection_status::ConnectionStatus;
+pub use types::error::{Code, Error, Kind, Outcome, Result};
+pub use types::header::Header;
+pub use types::key_range::KeyRange;
+/// The earlier name of [`mutex`].
+#[doc(hidden)]
+pub use types::mutex as locks;
+pub use types::session_state::{Loss, SessionState};
+pub use watch::Watcher;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -13,10 +13,10 @@ use bytes::Bytes;
 use crate::cache::Cache;
 use crate::cache::subscription::{CacheNotice, Subscription};
 use crate::client::Client;
-use crate::error::{Code, Error, Kind, Result};
-use crate::key_range::KeyRange;
-use crate::mutex::Mutex;
-use crate::watch::notice::EventKind;
+use crate::engine::watch::notice::EventKind;
+use crate::types::error::{Code, Error, Kind, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::mutex::Mutex;
 
 type Parser<T> = Box<dyn FnMut(&[u8]) -> Result<T, String> + Send>;
 type Callback<T> = Box<dyn FnMut(&T) + Send>;

@@ -2,7 +2,7 @@
 //! during an outage.
 
 use crate::client::Client;
-use crate::error::Result;
+use crate::types::error::Result;
 
 impl Client {
     /// The same client, whose registrations, resolvers, caches and watches also start while the

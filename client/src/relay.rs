@@ -12,15 +12,15 @@ use keystead_proto::replication::{Batch, ChangesRequest};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::backoff::ATTEMPTS;
-pub use crate::channel::Pacer;
-pub use crate::channel::http1::HttpDialler;
-use crate::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
+use crate::config::options::CallOptions;
+pub use crate::engine::channel::Pacer;
+pub use crate::engine::channel::http1::HttpDialler;
+use crate::engine::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
+use crate::engine::watch::cancel_reason::reason;
 use crate::maintenance::snapshot::{SavedSnapshot, SnapshotProgress};
-use crate::options::CallOptions;
-use crate::watch::cancel_reason::reason;
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Result};
 
 /// Passes calls on over a client's connection, with its deadline and its failover.
 #[derive(Clone)]

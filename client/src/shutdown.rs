@@ -1,8 +1,8 @@
 //! Stops a client.
 
-use crate::channel::closed;
 use crate::client::Client;
-use crate::error::Result;
+use crate::engine::channel::closed;
+use crate::types::error::Result;
 
 impl Client {
     /// Stops this client and its clones. Stop the work that its locks protect first.

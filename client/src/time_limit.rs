@@ -9,9 +9,9 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::{Error, Kind, Result, is_transient};
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Result, is_transient};
 
 /// How long after its limit a wait still waits for the cluster's response. It is enough for a
 /// leader election, and lets a short limit succeed on a slow cluster.

@@ -7,11 +7,11 @@ use keystead_proto::etcdserverpb::{
     AuthRoleListRequest, AuthRoleRevokePermissionRequest,
 };
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::key_range::KeyRange;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::key_range::KeyRange;
 
 /// The kind of access to keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

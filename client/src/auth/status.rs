@@ -2,10 +2,10 @@
 
 use keystead_proto::etcdserverpb::{AuthDisableRequest, AuthEnableRequest, AuthStatusRequest};
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// Whether authentication is enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

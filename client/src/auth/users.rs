@@ -6,10 +6,10 @@ use keystead_proto::etcdserverpb::{
     AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// A user and its roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -12,8 +12,8 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::mutex::{Condvar, Mutex};
 use crate::platform::process::without_signals;
+use crate::types::mutex::{Condvar, Mutex};
 
 const NAME: &str = "keystead-io";
 

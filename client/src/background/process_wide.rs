@@ -9,8 +9,8 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
 use super::io_thread::{Executor, IoRuntime, IoThread};
-use crate::mutex::Mutex;
 use crate::platform::process::{at_exit, exit_has_ended_threads};
+use crate::types::mutex::Mutex;
 
 /// How long a stuck thread delays the exit. Revocations take at most half of it.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -12,10 +12,10 @@ use tokio::sync::watch;
 
 use super::CacheView;
 use super::subscription::Inbox;
-use crate::error::{Code, Error, Kind, Result};
-use crate::key_range::KeyRange;
-use crate::mutex::RwLock;
-use crate::watch::notice::{Event, EventKind};
+use crate::engine::watch::notice::{Event, EventKind};
+use crate::types::error::{Code, Error, Kind, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::mutex::RwLock;
 
 /// The state that all readers share.
 #[derive(Default)]

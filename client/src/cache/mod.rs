@@ -26,12 +26,12 @@ use tokio::time::{timeout, timeout_at};
 use tonic::Code;
 
 use crate::client::Client;
-use crate::deadline;
 use crate::denial::describe;
-use crate::error::{Error, Kind, Result};
-use crate::key_range::KeyRange;
-use crate::watch::Watch;
-use crate::watch::notice::Lag;
+use crate::engine::watch::Watch;
+use crate::engine::watch::notice::Lag;
+use crate::types::deadline;
+use crate::types::error::{Error, Kind, Result};
+use crate::types::key_range::KeyRange;
 pub(crate) use contents::Observer;
 use contents::Position;
 use read_index::ReadIndex;

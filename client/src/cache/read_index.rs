@@ -4,8 +4,8 @@
 
 use super::reflector::Reflector;
 use crate::client::Client;
-use crate::error::Result;
-use crate::mutex::Mutex;
+use crate::types::error::Result;
+use crate::types::mutex::Mutex;
 
 /// The reads of one cache.
 #[derive(Default)]

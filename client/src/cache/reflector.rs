@@ -6,10 +6,10 @@ use std::sync::Arc;
 use tonic::Code;
 
 use super::contents::{Contents, Keys, detached_copy};
-use crate::channel::closed;
-use crate::error::{Error, Kind, Result, is_refusal};
-use crate::watch::notice::{Event, Notice, ResetCause};
-use crate::watcher::Watcher;
+use crate::engine::channel::closed;
+use crate::engine::watch::notice::{Event, Notice, ResetCause};
+use crate::types::error::{Error, Kind, Result, is_refusal};
+use crate::watch::Watcher;
 
 /// The watch of a cache, and the keys that it keeps up to date.
 pub(super) struct Reflector {

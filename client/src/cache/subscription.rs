@@ -8,9 +8,9 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use super::{Cache, CacheView};
-use crate::error::Result;
-use crate::mutex::Mutex;
-use crate::watch::notice::Event;
+use crate::engine::watch::notice::Event;
+use crate::types::error::Result;
+use crate::types::mutex::Mutex;
 
 /// The most changes queued for a reader.
 const MAX_QUEUED_EVENTS: usize = 10_000;

@@ -5,11 +5,11 @@ use keystead_proto::etcdserverpb::{
     MemberUpdateRequest, ResponseHeader,
 };
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::options::CallOptions;
+use crate::config::options::CallOptions;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// A member of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use tokio::time::sleep;
 
 use super::{Election, Leadership};
-use crate::error::{Error, Kind, Result, is_transient};
 use crate::lease::session_source::SessionSource;
+use crate::types::error::{Error, Kind, Result, is_transient};
 
 /// The pause between two campaigns, so that work which fails at once does not flood the cluster.
 const PAUSE: Duration = Duration::from_secs(1);

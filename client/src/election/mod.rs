@@ -11,7 +11,6 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use crate::client::Client;
-use crate::error::{Error, Result};
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
 use crate::lease::session::Session;
@@ -21,6 +20,7 @@ use crate::lock::guard::Guard;
 use crate::lock::queue;
 use crate::lock::queue_entry::oldest_entries;
 use crate::txn::Txn;
+use crate::types::error::{Error, Result};
 
 /// A named election. Candidates become leader in the order in which they campaigned. Candidates of
 /// a Go `concurrency.Election` with the same name are in the same queue.

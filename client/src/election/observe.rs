@@ -7,12 +7,12 @@ use keystead_proto::mvccpb::KeyValue;
 
 use super::Election;
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
+use crate::engine::watch::Watch;
+use crate::engine::watch::notice::{Event, EventKind, Notice};
 use crate::lock::queue;
-use crate::watch::Watch;
-use crate::watch::notice::{Event, EventKind, Notice};
-use crate::watcher::Watcher;
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
+use crate::watch::Watcher;
 
 /// What an observer reports.
 #[derive(Clone, Debug, PartialEq)]

@@ -9,7 +9,7 @@ use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
-use crate::error::{Error, Result};
+use crate::types::error::{Error, Result};
 
 /// A job that starts less than this long after its tick never causes a warning, because starting
 /// takes time.

@@ -49,8 +49,8 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
-use crate::ttl::ttl_secs;
+use crate::types::error::{Error, Kind, Result};
+use crate::types::ttl::ttl_secs;
 #[cfg(feature = "cron")]
 use cron::Cron;
 use protocol::Definition;

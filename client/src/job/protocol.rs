@@ -14,9 +14,9 @@ use super::record::{JobResult, Record};
 use super::schedule::{Schedule, early};
 use super::store::Store;
 use super::tick::{Tick, Ticks};
-use crate::backoff::CONTENTION;
-use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::lock::queue_entry::lost;
+use crate::types::backoff::CONTENTION;
+use crate::types::error::{Error, Kind, Outcome, Result, is_transient};
 
 /// How much longer than a period a caller waits. Older clients keep the run of a dead process alive
 /// for a minute.

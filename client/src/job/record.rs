@@ -134,7 +134,7 @@ mod tests {
     use std::time::UNIX_EPOCH;
 
     use super::*;
-    use crate::header::Header;
+    use crate::types::header::Header;
 
     const HOUR: Duration = Duration::from_secs(3600);
 

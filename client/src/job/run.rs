@@ -8,11 +8,11 @@ use keystead_proto::mvccpb::KeyValue;
 use super::protocol;
 use super::record::{JobResult, Record};
 use crate::client::Client;
-use crate::error::Result;
 use crate::lease::session::Session;
 use crate::lease::session_source::DEFAULT_TTL;
 use crate::lock::ownership::{KeyChange, Ownership};
-use crate::session_state::{Loss, SessionState};
+use crate::types::error::Result;
+use crate::types::session_state::{Loss, SessionState};
 
 /// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If
 /// it is dropped instead, or the process dies, the job counts as died. Stop its work when

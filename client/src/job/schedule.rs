@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use super::cron::Cron;
 use super::tick::{MAX_TICKS, Tick, TickTime, since_epoch};
-use crate::error::{Error, Result};
+use crate::types::error::{Error, Result};
 
 /// The most that a host may be early for the next period.
 const MAX_EARLY: Duration = Duration::from_secs(5 * 60);

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use super::record::{JobResult, PREFIX, Record, key};
 use super::store::Store;
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
 use crate::kv::scan::Scan;
 use crate::process::{MAX_UNIX_SECS, Process};
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// A job and its last run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
 
 use super::record::Record;
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::Result;
 use crate::lease::grant::Granted;
 use crate::lease::session::Session;
 use crate::lease::time_to_live::TimeToLive;
 use crate::process::Process;
 use crate::txn::swap::{Change, Expected, Swap};
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::Result;
 
 pub(super) trait Store {
     /// A lease that is kept alive until it is closed or dropped.

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
 use crate::process::MAX_UNIX_SECS;
+use crate::types::error::{Error, Result};
 
 /// How many ticks a record remembers as run, as skipped and as waiting. Together they take at most
 /// 6 KB.

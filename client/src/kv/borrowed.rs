@@ -7,8 +7,8 @@ use super::delete::{Delete, DeleteResult};
 use super::put::PutResult;
 use super::range::Range;
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// Reads and writes with keys and values of any type that has bytes, such as `&str`, `&String`,
 /// `b"x"` or `Vec<u8>`.

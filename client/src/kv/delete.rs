@@ -4,12 +4,12 @@ use bytes::Bytes;
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse};
 use keystead_proto::mvccpb::KeyValue;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::key_range::KeyRange;
-use crate::namespace::Namespace;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::key_range::KeyRange;
+use crate::types::namespace::Namespace;
 
 /// Which keys to delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
 use crate::kv::range::Range;
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 impl Client {
     /// Reads a key with a linearizable read; `None` when it does not exist. [`Client::range`] has

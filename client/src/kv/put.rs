@@ -4,11 +4,11 @@ use bytes::Bytes;
 use keystead_proto::etcdserverpb::{PutRequest, PutResponse};
 use keystead_proto::mvccpb::KeyValue;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::namespace::Namespace;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::namespace::Namespace;
 
 /// The key to write, and the options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

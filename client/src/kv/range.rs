@@ -4,13 +4,13 @@ use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keystead_proto::etcdserverpb::{RangeRequest, RangeResponse};
 use keystead_proto::mvccpb::KeyValue;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::key_range::KeyRange;
-use crate::namespace::Namespace;
-use crate::options::CallOptions;
+use crate::config::options::CallOptions;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::key_range::KeyRange;
+use crate::types::namespace::Namespace;
 
 /// Which keys to read, and the options.
 ///

@@ -10,11 +10,11 @@ use keystead_proto::etcdserverpb::RangeStreamResponse;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::time::timeout;
 
-use crate::channel::{Receiver, rpc};
 use crate::client::Client;
-use crate::error::{Kind, Result};
-use crate::key_range::KeyRange;
+use crate::engine::channel::{Receiver, rpc};
 use crate::kv::range::{Range, RangeResult};
+use crate::types::error::{Kind, Result};
+use crate::types::key_range::KeyRange;
 
 /// The default page size in keys. With small values, a page has about 100 KB.
 const DEFAULT_PAGE_KEYS: i64 = 500;

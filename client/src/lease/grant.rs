@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseGrantRequest;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::ttl::{ttl_duration, ttl_secs};
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::ttl::{ttl_duration, ttl_secs};
 
 /// The options for a new lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

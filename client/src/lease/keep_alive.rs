@@ -6,11 +6,11 @@ use keystead_proto::etcdserverpb::LeaseKeepAliveRequest;
 use tokio::time::timeout;
 use tonic::Code;
 
-use crate::channel::{RENEWALS, rpc};
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
-use crate::header::Header;
-use crate::ttl::ttl_duration;
+use crate::engine::channel::{RENEWALS, rpc};
+use crate::types::error::{Error, Kind, Result};
+use crate::types::header::Header;
+use crate::types::ttl::ttl_duration;
 
 /// The response to a keepalive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,5 +1,5 @@
 //! Leases: keys attached to a lease are deleted when it expires. One file for each operation;
-//! `session/` keeps leases alive.
+//! `engine/session/` keeps leases alive.
 
 pub(crate) mod grant;
 pub(crate) mod keep_alive;

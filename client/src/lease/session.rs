@@ -1,4 +1,4 @@
-//! The public handle of a session. `session/` keeps its lease alive.
+//! The public handle of a session. `engine/session/` keeps its lease alive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use bytes::Bytes;
 use tokio::time::timeout;
 
 use crate::client::Client;
-use crate::error::{Error, Outcome, Result, is_transient};
+use crate::engine::session::clock::BootInstant;
+use crate::engine::session::task::SessionHandle;
 use crate::kv::put::{Put, PutResult};
-use crate::session::clock::BootInstant;
-use crate::session::task::SessionHandle;
-use crate::session_state::{Loss, SessionState};
+use crate::types::error::{Error, Outcome, Result, is_transient};
+use crate::types::session_state::{Loss, SessionState};
 
 /// A lease that is kept alive as long as there is a clone of this value, or a guard of a lock or an
 /// election that was acquired with it. When the last one is dropped, the lease is revoked in the

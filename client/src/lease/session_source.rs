@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::channel::Boxed;
 use crate::client::Client;
-use crate::error::{Error, Result};
+use crate::engine::channel::Boxed;
+use crate::engine::session::shared::Purpose;
+use crate::engine::session::task::{SessionHandle, session_lost};
 use crate::lease::session::Session;
-use crate::session::shared::Purpose;
-use crate::session::task::{SessionHandle, session_lost};
+use crate::types::error::{Error, Result};
 
 /// The default TTL. If a holder dies, other clients wait this long; a holder that loses its
 /// connection keeps its locks for almost this long.

@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::ttl::ttl_duration;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::ttl::ttl_duration;
 
 /// The state of a lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -13,19 +13,19 @@ use tokio::time::sleep;
 use super::guard::Guard;
 use super::queue_entry::{LATE_APPLY_LIMIT, QueueEntry, contenders, removed_while_waiting};
 use super::value::stated_permits;
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_transient};
-use crate::key_range::KeyRange;
+use crate::engine::session::task::{SessionHandle, session_lost};
+use crate::engine::wait_queue::turns::Turn;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range, keys_only};
 use crate::lease::session_source::SessionSource;
-use crate::session::task::{SessionHandle, session_lost};
-use crate::session_state::Loss;
 use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
-use crate::wait_queue::turns::Turn;
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Outcome, Result, is_transient};
+use crate::types::key_range::KeyRange;
+use crate::types::session_state::Loss;
 
 /// A shorter wait for a permit costs no watch of its own.
 const LONG_WAIT: Duration = Duration::from_secs(1);

@@ -13,13 +13,13 @@ use tonic::Code;
 use super::ownership::{KeyChange, Ownership};
 use super::queue_entry::{QueueEntry, lost};
 use super::value::handover_lease;
-use crate::error::{Error, Kind, Outcome, Result};
-use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::Range;
-use crate::session_state::{Loss, SessionState};
 use crate::txn::compare::Compare;
 use crate::txn::{Op, OpResult, Txn, TxnResult};
+use crate::types::error::{Error, Kind, Outcome, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::session_state::{Loss, SessionState};
 
 /// The most operations or compares in one list of a guarded transaction. etcd allows 128 by
 /// default, and the guard adds one compare.

@@ -12,13 +12,13 @@ use tokio::time::{Instant, sleep};
 use super::list::LockClient;
 use super::value::handover_lease;
 use crate::client::Client;
-use crate::error::{Kind, Result, is_transient};
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::lease::grant::Grant;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn};
+use crate::types::error::{Kind, Result, is_transient};
+use crate::types::key_range::KeyRange;
 
 /// By default a holder has this many of its TTLs. A holder that is cut off learns of its loss
 /// within one TTL. The second allows for a renewal that gets through although the change of the key

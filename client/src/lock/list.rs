@@ -7,10 +7,10 @@ use keystead_proto::mvccpb::KeyValue;
 
 use super::value::{EntryValue, Sharing, handover_lease};
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
 use crate::kv::scan::Scan;
 use crate::process::Process;
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// A lock that is held, with its queue. It may also be a semaphore, a reader-writer lock or an
 /// election.

@@ -23,10 +23,10 @@ use bytes::Bytes;
 use tonic::Code;
 
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
 use crate::lease::session::Session;
 use crate::lease::session_source::SessionSource;
 use crate::txn::Txn;
+use crate::types::error::{Error, Kind, Result};
 use acquisition::{AcquireRequest, WhenHeld, acquire};
 use guard::Guard;
 use value::Sharing;

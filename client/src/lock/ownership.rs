@@ -9,15 +9,15 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::{Kind, Result};
-use crate::key_range::KeyRange;
-use crate::session::clock::BootInstant;
-use crate::session::task::SessionHandle;
-use crate::session_state::{Loss, SessionState};
-use crate::watch::Watch;
-use crate::watch::notice::{EventKind, Notice, ResetCause};
+use crate::engine::session::clock::BootInstant;
+use crate::engine::session::task::SessionHandle;
+use crate::engine::watch::Watch;
+use crate::engine::watch::notice::{EventKind, Notice, ResetCause};
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Kind, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::session_state::{Loss, SessionState};
 
 /// A holder starts to watch its key after this time, so that a short hold costs no further request.
 const WATCH_AFTER: Duration = Duration::from_millis(500);

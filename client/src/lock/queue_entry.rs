@@ -14,21 +14,21 @@ use tonic::Code;
 
 use super::value::stated_permits;
 use super::wait::until_any_deleted;
-use crate::backoff::ATTEMPTS;
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_transient};
-use crate::key_range::KeyRange;
+use crate::engine::channel::rpc;
+use crate::engine::session::names::Name;
+use crate::engine::session::task::SessionHandle;
+use crate::engine::wait_queue::position::{Contender, Front};
+use crate::engine::wait_queue::turns::{Turn, View};
 use crate::kv::delete::Delete;
 use crate::kv::range::{Order, Range, Sort, SortBy, keys_only};
-use crate::session::names::Name;
-use crate::session::task::SessionHandle;
-use crate::session_state::Loss;
 use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn, ranges};
-use crate::wait_queue::position::{Contender, Front};
-use crate::wait_queue::turns::{Turn, View};
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Outcome, Result, is_transient};
+use crate::types::key_range::KeyRange;
+use crate::types::session_state::Loss;
 
 /// How long a server may take to apply a request with an unknown outcome. etcd gives up on a
 /// proposal after seven seconds; the rest allows for a member that was paused.

@@ -14,12 +14,12 @@ use tokio::sync::watch::{Sender, channel};
 use tokio::time::timeout;
 
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
-use crate::wait_queue::deletions::{Deletions, Log, Queue, QueueWatches};
-use crate::wait_queue::position::Deletion;
-use crate::watch::notice::Notice;
-use crate::watch::{OnGap, Watch};
+use crate::engine::wait_queue::deletions::{Deletions, Log, Queue, QueueWatches};
+use crate::engine::wait_queue::position::Deletion;
+use crate::engine::watch::notice::Notice;
+use crate::engine::watch::{OnGap, Watch};
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// A watch without waiting locks ends after this time, or after [`UNUSED_DELETIONS`]. The second
 /// limit bounds the events that each acquisition causes, no matter how many clients take turns.

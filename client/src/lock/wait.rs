@@ -7,11 +7,11 @@ use std::task::Poll;
 use bytes::Bytes;
 
 use crate::client::Client;
-use crate::error::{Result, lacks_history};
-use crate::key_range::KeyRange;
-use crate::watch::notice::{Event, Notice};
-use crate::watch::{OnGap, Watch};
-use crate::watcher::Watcher;
+use crate::engine::watch::notice::{Event, Notice};
+use crate::engine::watch::{OnGap, Watch};
+use crate::types::error::{Result, lacks_history};
+use crate::types::key_range::KeyRange;
+use crate::watch::Watcher;
 
 /// Waits until one of `keys` is deleted at `revision` or later. May return early, so callers must
 /// check.

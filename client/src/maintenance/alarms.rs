@@ -3,10 +3,10 @@
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -3,10 +3,10 @@
 use keystead_proto::etcdserverpb::DefragmentRequest;
 
 use super::without_leader;
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 impl Client {
     /// Defragments the database of the connected member and returns free space to its file system.

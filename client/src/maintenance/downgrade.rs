@@ -4,10 +4,10 @@
 use keystead_proto::etcdserverpb::DowngradeRequest;
 use keystead_proto::etcdserverpb::downgrade_request::DowngradeAction;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// A step of a downgrade. Versions are written like `3.5`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

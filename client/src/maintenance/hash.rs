@@ -3,10 +3,10 @@
 use keystead_proto::etcdserverpb::HashKvRequest;
 
 use super::without_leader;
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// The hash of a member's keys and their history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ pub(crate) mod snapshot;
 pub(crate) mod status;
 
 use crate::client::Client;
-use crate::options::CallOptions;
+use crate::config::options::CallOptions;
 
 /// Options for calls that a member can respond without a leader.
 fn without_leader(client: &Client) -> CallOptions {

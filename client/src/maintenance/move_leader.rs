@@ -2,10 +2,10 @@
 
 use keystead_proto::etcdserverpb::MoveLeaderRequest;
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 impl Client {
     /// Transfers the leadership to the member `target`. Only the current leader accepts this call:

@@ -12,9 +12,9 @@ use tokio::task::spawn_blocking;
 use tonic::Code;
 
 use super::without_leader;
-use crate::channel::{Receiver, rpc};
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
+use crate::engine::channel::{Receiver, rpc};
+use crate::types::error::{Error, Kind, Result};
 
 /// A snapshot ends with the SHA-256 of the preceding data.
 const DIGEST_BYTES: usize = 32;

@@ -3,10 +3,10 @@
 use keystead_proto::etcdserverpb::StatusRequest;
 
 use super::without_leader;
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
+use crate::engine::channel::rpc;
+use crate::types::error::Result;
+use crate::types::header::Header;
 
 /// The status of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
 use crate::kv::range::Range;
 use crate::lock::wait::until_deleted;
 use crate::time_limit::TimeLimit;
 use crate::txn::swap::{Change, Expected, Swap};
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// A named barrier. Its key has no lease, so it remains until a client releases it. It is
 /// compatible with Go's `recipes.Barrier`.

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use tokio::time::sleep;
 
 use crate::client::Client;
-use crate::error::{Error, Result};
 use crate::lease::session::Session;
 use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
@@ -17,6 +16,7 @@ use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
 use crate::process::Process;
 use crate::txn::Txn;
+use crate::types::error::{Error, Result};
 
 /// A read that has waited this long checks whether it may be waiting for itself. Shorter waits cost
 /// no request.

@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::client::Client;
-use crate::error::{Error, Result};
 use crate::lease::session::Session;
 use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
 use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
 use crate::txn::Txn;
+use crate::types::error::{Error, Result};
 
 /// A named semaphore. Requests are served in order. If clients specify different numbers of
 /// permits, a request also keeps the smaller limits of the holders and waiters ahead of it, and

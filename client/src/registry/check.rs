@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{CheckFailure, MAX_REASON_BYTES};
-use crate::error::{Error, Result};
+use crate::types::error::{Error, Result};
 
 const PANICKED: &str = "the check panicked";
 

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::entry::RegistryEntry;
 use super::fallback::Fallback;
 use crate::cache::{Cache, CacheView, Observer};
-use crate::mutex::Mutex;
-use crate::watch::notice::Event;
+use crate::engine::watch::notice::Event;
+use crate::types::mutex::Mutex;
 
 /// The deleted keys to which the resolvers of one cache fall back.
 pub(super) struct Departures(Mutex<State>);

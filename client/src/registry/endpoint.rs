@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::dial_target::DialTarget;
 use super::location::{BadAddress, Location};
-use crate::error::{Error, Result};
+use crate::types::error::{Error, Result};
 
 /// An endpoint of a service.
 ///

@@ -1,11 +1,11 @@
 //! A watch that is created when it is first awaited, and again after it has ended.
 
 use crate::client::Client;
-use crate::error::{Result, is_transient};
-use crate::key_range::KeyRange;
-use crate::watch::Watch;
-use crate::watch::notice::Notice;
-use crate::watcher::Watcher;
+use crate::engine::watch::Watch;
+use crate::engine::watch::notice::Notice;
+use crate::types::error::{Result, is_transient};
+use crate::types::key_range::KeyRange;
+use crate::watch::Watcher;
 
 /// A watch of some keys of a claim.
 pub(super) struct LazyWatch {

@@ -2,7 +2,7 @@
 
 use super::endpoint::Endpoint;
 use super::json;
-use crate::error::{Error, Result};
+use crate::types::error::{Error, Result};
 
 /// An [`Endpoint`] with its metadata as JSON text. Unlike a `serde_json::Value`, the text keeps the
 /// order of fields and numbers of any size.

@@ -9,9 +9,9 @@ use tokio::time::Instant;
 use super::entry::CheckFailure;
 use super::lazy_watch::LazyWatch;
 use crate::client::Client;
-use crate::error::{Kind, Result};
-use crate::key_range::KeyRange;
-use crate::watch::notice::{EventKind, Notice};
+use crate::engine::watch::notice::{EventKind, Notice};
+use crate::types::error::{Kind, Result};
+use crate::types::key_range::KeyRange;
 
 /// The shortest time between two writes of a reason while an endpoint keeps failing. Reasons often
 /// contain a time or a counter, and many endpoints fail together.

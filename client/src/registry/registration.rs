@@ -17,11 +17,11 @@ use super::state::RegistrationState;
 use super::subject::Subject;
 use super::task::{RegistrationTask, Start};
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_rejection};
+use crate::engine::session::task::session_lost;
 use crate::lease::session_source::DEFAULT_TTL;
-use crate::mutex::Mutex;
-use crate::session::task::session_lost;
-use crate::session_state::Loss;
+use crate::types::error::{Error, Kind, Outcome, Result, is_rejection};
+use crate::types::mutex::Mutex;
+use crate::types::session_state::Loss;
 
 const CLIENT_CLOSED: &str = "the client was closed";
 

@@ -18,11 +18,11 @@ use super::skipped::SkippedKeys;
 use crate::cache::subscription::{CacheNotice, Subscription};
 use crate::cache::{Cache, CacheView};
 use crate::client::Client;
-use crate::error::{Error, Result};
-use crate::key_range::KeyRange;
+use crate::engine::watch::notice::EventKind;
 use crate::lease::session_source::DEFAULT_TTL;
-use crate::mutex::Mutex;
-use crate::watch::notice::EventKind;
+use crate::types::error::{Error, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::mutex::Mutex;
 
 /// Which service to follow, and how to choose among its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]

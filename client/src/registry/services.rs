@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::entry::{self, Addresses, RegistryEntry};
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
 use crate::kv::scan::Scan;
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// The endpoints of a service at one revision. Each address appears once, in key order.
 #[derive(Clone, Debug, PartialEq, Eq)]

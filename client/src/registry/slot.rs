@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::range::Range;
 use crate::txn::Op;
 use crate::txn::compare::{Compare, Relation};
+use crate::types::key_range::KeyRange;
 
 /// A key, and what the store had there.
 pub(super) struct Slot {

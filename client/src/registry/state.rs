@@ -1,6 +1,6 @@
 //! The state of a registration, which its task publishes and its handle reads.
 
-use crate::session_state::Loss;
+use crate::types::session_state::Loss;
 
 /// Whether an endpoint is registered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

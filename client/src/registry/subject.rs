@@ -7,8 +7,8 @@ use super::entry::{self, CheckFailure, Follows};
 use super::location::BadAddress;
 use super::maintenance::mark::MaintenanceTarget;
 use super::raw_endpoint::{RawEndpoint, too_deep};
-use crate::error::{Error, Result};
 use crate::process::Process;
+use crate::types::error::{Error, Result};
 
 /// An endpoint of a service, and the process that registers it.
 #[derive(Clone)]

@@ -15,12 +15,12 @@ use super::claim::{Claim, Goal, Hold};
 use super::entry::CheckFailure;
 use super::state::RegistrationState;
 use super::subject::Subject;
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_rejection, is_transient};
+use crate::engine::session::task::SessionHandle;
 use crate::lease::session_source::SessionSource;
-use crate::session::task::SessionHandle;
-use crate::session_state::Loss;
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Outcome, Result, is_rejection, is_transient};
+use crate::types::session_state::Loss;
 
 /// The latest result of a registration's first write. `None` while the caller waits for it.
 pub(super) type Start = Option<Result<()>>;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, HOSTS};
 use super::{cancellable, millis, secs, simulate, together};
-use crate::error::Kind;
+use crate::types::error::Kind;
 
 #[test]
 fn barriers_keep_their_invariants() {

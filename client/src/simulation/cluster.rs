@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep};
 use super::server::{Host, Shared, serve};
 use super::store::Store;
 use super::{millis, secs};
-use crate::channel::in_memory;
 use crate::client::Client;
-use crate::mutex::Mutex;
-use crate::options::ConnectOptions;
+use crate::config::options::ConnectOptions;
+use crate::engine::channel::in_memory;
+use crate::types::mutex::Mutex;
 
 pub(super) const HOSTS: usize = 4;
 

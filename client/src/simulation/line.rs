@@ -7,10 +7,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::Cluster;
 use super::queues::item_key;
 use super::{secs, together, without_faults};
-use crate::error::Kind;
 use crate::kv::put::Put;
 use crate::recipes::queue::Queue;
 use crate::txn::{Op, Txn};
+use crate::types::error::Kind;
 
 fn ticket(number: usize) -> String {
     format!("#claims/jobs/waiting/dead{number}")

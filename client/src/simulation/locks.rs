@@ -19,8 +19,8 @@ use super::{
     SETTLE, assert_outage, cancellable, millis, one_in, secs, simulate, together, without_faults,
 };
 use crate::client::Client;
-use crate::error::Result;
 use crate::lock::guard::Guard;
+use crate::types::error::Result;
 
 /// The time to reconnect and remove a key. It is well below the TTL, which an outage restarts.
 const REMOVAL: Duration = Duration::from_secs(7);

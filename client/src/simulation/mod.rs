@@ -34,7 +34,7 @@ use futures::stream::FuturesUnordered;
 use keystead_harness::{is_long, seed};
 use tokio::time::{Instant, timeout};
 
-use crate::error::{Error, Kind};
+use crate::types::error::{Error, Kind};
 use cluster::{Cluster, Faults};
 use replay::{with_seed, with_seeds};
 

@@ -6,12 +6,12 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::{Cluster, Cut};
 use super::{secs, without_faults};
 use crate::cache::subscription::CacheNotice;
-use crate::error::{Kind, Result};
-use crate::key_range::KeyRange;
+use crate::engine::watch::Watch;
+use crate::engine::watch::notice::Notice;
 use crate::registry::endpoint::Endpoint;
 use crate::registry::state::RegistrationState;
-use crate::watch::Watch;
-use crate::watch::notice::Notice;
+use crate::types::error::{Kind, Result};
+use crate::types::key_range::KeyRange;
 
 fn during_outage(test: impl AsyncFnOnce() -> Result<()>) {
     without_faults(async |cluster| {

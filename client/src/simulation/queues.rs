@@ -18,9 +18,9 @@ use super::cluster::{Cluster, Cut, Faults, HOSTS};
 use super::{
     SETTLE, assert_outage, cancellable, millis, one_in, secs, simulate, together, without_faults,
 };
-use crate::error::{Kind, Result};
 use crate::recipes::queue::Queue;
 use crate::recipes::queue::item::ClaimedItem;
+use crate::types::error::{Kind, Result};
 
 /// A plain key, an item of a nested queue, and the holder of a nested lock.
 const FOREIGN: [&str; 3] = [

@@ -19,8 +19,8 @@ use super::line::blocked_queue;
 use super::queues::{delay_key, item_key};
 use super::store::Store;
 use super::{SETTLE, cancellable, millis, secs, simulate, together, without_faults};
-use crate::error::Kind;
 use crate::recipes::queue::item::ClaimedItem;
+use crate::types::error::Kind;
 
 const ATTEMPTS: NonZeroU32 = NonZeroU32::new(3).expect("three is not zero");
 

@@ -15,7 +15,7 @@ use super::grpc::{self, Rpc, decode, framed};
 use super::replay::trace;
 use super::store::{Refusal, Store};
 use super::{millis, one_in};
-use crate::mutex::Mutex;
+use crate::types::mutex::Mutex;
 
 /// How soon a member that was cut off gets the changes that it has missed.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(100);

@@ -6,9 +6,9 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, HOSTS};
 use super::{assert_outage, cancellable, millis, secs, simulate, together, without_faults};
-use crate::error::{Kind, Result};
 use crate::txn::stm::{Isolation, Stm};
 use crate::txn::swap::Change;
+use crate::types::error::{Kind, Result};
 
 const ACCOUNTS: usize = 12;
 

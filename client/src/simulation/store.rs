@@ -16,8 +16,8 @@ use keystead_proto::mvccpb::{Event, KeyValue};
 use tokio::time::Instant;
 use tonic::Code;
 
-use crate::deadline;
-use crate::mutex::Mutex;
+use crate::types::deadline;
+use crate::types::mutex::Mutex;
 
 /// The status of a refused request.
 pub(super) type Refusal = (Code, &'static str);

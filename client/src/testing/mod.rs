@@ -22,9 +22,9 @@ pub use options::{NoProgram, StartError};
 pub use system::Launcher;
 
 use crate::client::Client;
-use crate::error::{Code, Error, Kind, Result};
-use crate::mutex::Mutex;
-use crate::options::ConnectOptions;
+use crate::config::options::ConnectOptions;
+use crate::types::error::{Code, Error, Kind, Result};
+use crate::types::mutex::Mutex;
 
 /// A member on free ports of the loopback interface, so tests can run in parallel. Dropping it
 /// kills the member and deletes its temporary data. The member also stops if this process dies.

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 
-use crate::key_range::KeyRange;
-use crate::namespace::Namespace;
+use crate::types::key_range::KeyRange;
+use crate::types::namespace::Namespace;
 
 /// A condition on a stored key: `relation` must hold between its current field and `operand`.
 ///

@@ -6,8 +6,8 @@ use tokio::time::{Instant, sleep};
 use tonic::Code;
 
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
 use crate::time_limit::OVERTIME;
+use crate::types::error::{Error, Kind, Result};
 
 /// The resolution of the timer.
 const MIN_DELAY: Duration = Duration::from_millis(1);

@@ -11,14 +11,14 @@ use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::response_op::Response;
 use keystead_proto::etcdserverpb::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
 
-use crate::channel::rpc;
 use crate::client::Client;
-use crate::error::{Error, Result};
-use crate::header::Header;
+use crate::engine::channel::rpc;
 use crate::kv::delete::{Delete, DeleteResult};
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::{Range, RangeResult};
-use crate::namespace::Namespace;
+use crate::types::error::{Error, Result};
+use crate::types::header::Header;
+use crate::types::namespace::Namespace;
 use compare::Compare;
 
 /// A transaction. If all conditions hold, `then` runs, and otherwise `otherwise`.
@@ -226,7 +226,7 @@ pub(crate) fn ranges<const N: usize>(results: Vec<OpResult>) -> [RangeResult; N]
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key_range::KeyRange;
+    use crate::types::key_range::KeyRange;
 
     #[test]
     fn a_write_in_any_branch_makes_a_transaction_a_write() {

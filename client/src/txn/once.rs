@@ -19,19 +19,19 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Code;
 
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::deadline;
-use crate::error::{Error, Kind, Outcome, Result};
-use crate::header::Header;
-use crate::key_range::KeyRange;
+use crate::engine::session::shared::Purpose;
+use crate::engine::session::slots::SlotKey;
+use crate::engine::session::task::SessionHandle;
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::Range;
-use crate::session::shared::Purpose;
-use crate::session::slots::SlotKey;
-use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
+use crate::types::backoff::ATTEMPTS;
+use crate::types::deadline;
+use crate::types::error::{Error, Kind, Outcome, Result};
+use crate::types::header::Header;
+use crate::types::key_range::KeyRange;
 
 /// The most operations in a list. etcd allows 128 by default; the transaction is nested in another
 /// one, and the slot needs a write.

@@ -11,14 +11,14 @@ use tokio::time::Instant;
 
 use super::contention::Contention;
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::Range;
-use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn};
+use crate::types::error::{Error, Kind, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::mutex::Mutex;
 
 /// How runs are isolated from other clients. The levels are those of Go's concurrency package.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use crate::client::Client;
-use crate::error::Result;
-use crate::header::Header;
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::Range;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
+use crate::types::error::Result;
+use crate::types::header::Header;
+use crate::types::key_range::KeyRange;
 
 /// A change to a key, and the state that it requires.
 #[derive(Clone, Debug, PartialEq, Eq)]

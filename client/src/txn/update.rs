@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::contention::Contention;
 use crate::client::Client;
-use crate::error::Result;
 use crate::txn::swap::{Change, Expected, Swap, Swapped};
+use crate::types::error::Result;
 
 impl Client {
     /// Reads a key and changes it as `decide` returns. If another client changes the key in the

@@ -10,15 +10,15 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tonic::Code;
 
-use crate::backoff::ATTEMPTS;
-use crate::error::{Error, Kind, Outcome, Result};
-use crate::header::Header;
 use crate::job::record::Record;
 use crate::job::run::JobRun;
 use crate::job::store::Store;
 use crate::lease::grant::Granted;
 use crate::lease::time_to_live::TimeToLive;
 use crate::process::Process;
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Outcome, Result};
+use crate::types::header::Header;
 
 /// A session is lost in an outage of this length.
 const LOST_AFTER: Duration = Duration::from_secs(6);

@@ -29,7 +29,7 @@ use super::run::JobRun;
 use super::schedule::Schedule;
 use super::store::Store;
 use super::tick::Tick;
-use crate::error::{Error, Kind, Outcome};
+use crate::types::error::{Error, Kind, Outcome};
 use calendar::{DAY, FOUR_A_DAY, HOURLY, MONTHLY, NEW_YEAR, NIGHTLY, SUMMER, WEEKDAYS, ZONE};
 use cluster::{Cluster, Host};
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::dispatcher::{Call, Offer};
 use super::search::{Goal, Search};
 use super::store::Store;
-use crate::error::Result;
 use crate::time_limit::TimeLimit;
+use crate::types::error::Result;
 
 /// How long an overdue call waits for its turn before it races again.
 const OVERDUE_PATIENCE: Duration = Duration::from_millis(500);

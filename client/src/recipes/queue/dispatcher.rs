@@ -20,11 +20,11 @@ use super::layout::ItemRef;
 use super::line::{BATCH, Ticket, Turn, patience};
 use super::search::{Goal, Search};
 use super::store::{Redemption, Store, prevents_claims};
-use crate::backoff::{ATTEMPTS, CONTENTION};
-use crate::channel::closed;
-use crate::error::{Kind, Result, is_transient};
+use crate::engine::channel::closed;
 use crate::lease::session_source::SessionSource;
-use crate::session_state::Loss;
+use crate::types::backoff::{ATTEMPTS, CONTENTION};
+use crate::types::error::{Kind, Result, is_transient};
+use crate::types::session_state::Loss;
 
 /// How long a dispatcher waits for the next call of a loop. Its ticket may delay other clients for
 /// as long.

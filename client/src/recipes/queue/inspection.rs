@@ -9,8 +9,6 @@ use keystead_proto::mvccpb::KeyValue;
 use super::layout::{ItemRef, Layout};
 use super::store::{Store, delete, unchanged};
 use crate::client::Client;
-use crate::error::{Error, Result};
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::{Range, count, keys_only};
@@ -19,6 +17,8 @@ use crate::lock::value::EntryValue;
 use crate::process::Process;
 use crate::txn::compare::Compare;
 use crate::txn::{Op, Txn};
+use crate::types::error::{Error, Result};
+use crate::types::key_range::KeyRange;
 
 /// How many keys [`length`] reads at a time.
 const PAGE: usize = 256;

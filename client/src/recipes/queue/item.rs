@@ -14,12 +14,12 @@ use tonic::Code;
 
 use super::dispatcher::Offer;
 use super::store::{Claim, Fate, Store};
-use crate::channel::closed;
-use crate::error::{Error, Kind, Outcome, Result};
+use crate::engine::channel::closed;
+use crate::engine::session::task::Obligation;
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::lost;
-use crate::mutex::Mutex;
-use crate::session::task::Obligation;
+use crate::types::error::{Error, Kind, Outcome, Result};
+use crate::types::mutex::Mutex;
 
 /// An item that this consumer has [claimed](crate::Queue::claim). It stays in the queue, hidden
 /// from other consumers, until it is acknowledged. It becomes available again if this value is

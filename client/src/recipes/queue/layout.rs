@@ -20,7 +20,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
-use crate::key_range::KeyRange;
+use crate::types::key_range::KeyRange;
 
 /// The id of an item is the time in nanoseconds since 1970, which has 19 digits. Go's producers
 /// write 18 on a host whose clock was reset to the year 2000.

@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep};
 use super::layout::ItemRef;
 use super::search::{Found, Goal, Search};
 use super::store::{Redemption, Store};
-use crate::error::{Error, Result};
-use crate::key_range::KeyRange;
+use crate::engine::watch::notice::EventKind;
+use crate::engine::watch::{OnGap, Watch};
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range};
@@ -28,11 +28,11 @@ use crate::lock::acquisition::WhenHeld;
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::oldest_entries;
 use crate::lock::wait::next_event;
-use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn, ranges};
-use crate::watch::notice::EventKind;
-use crate::watch::{OnGap, Watch};
+use crate::types::error::{Error, Result};
+use crate::types::key_range::KeyRange;
+use crate::types::mutex::Mutex;
 
 /// The most tickets that one transaction changes. A server allows 128 operations by default.
 pub(super) const BATCH: usize = 32;

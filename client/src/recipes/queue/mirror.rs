@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 
-use crate::channel::Boxed;
 use crate::client::Client;
-use crate::error::Result;
-use crate::key_range::KeyRange;
+use crate::engine::channel::Boxed;
 use crate::kv::range::{Range, RangeResult, count, keys_only};
 use crate::txn::{Op, Txn, ranges};
+use crate::types::error::Result;
+use crate::types::key_range::KeyRange;
 
 /// Reading this many keys costs about as much as locating one deletion among them.
 const KEYS_PER_DELETION: usize = 32;

@@ -21,11 +21,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result};
 use crate::lease::session::Session;
 use crate::lease::session_source::SessionSource;
 use crate::time_limit::TimeLimit;
 use crate::txn::swap::{Change, Expected, Swap};
+use crate::types::error::{Error, Kind, Outcome, Result};
 use consumer::consume;
 use dispatcher::Offer;
 use inspection::QueueStatus;

@@ -23,14 +23,14 @@ use super::layout::ItemRef;
 use super::mirror::split;
 use super::store::{Store, prevents_claims};
 use super::view::View;
-use crate::error::{Kind, Result, lacks_history};
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range, RangeResult, Sort, SortBy, count, keys_only};
-use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn, ranges};
+use crate::types::error::{Kind, Result, lacks_history};
+use crate::types::key_range::KeyRange;
+use crate::types::mutex::Mutex;
 
 /// How many keys a search reads at first, and the factor by which that grows until it finds a free
 /// item.

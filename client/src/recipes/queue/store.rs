@@ -12,10 +12,7 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
 use super::layout::{ItemRef, Layout};
-use crate::backoff::{ATTEMPTS, REFUSALS};
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_refusal, is_transient};
-use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::{Range, keys_only};
@@ -28,6 +25,9 @@ use crate::lock::wait::{until_deleted, until_written};
 use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn, ranges};
+use crate::types::backoff::{ATTEMPTS, REFUSALS};
+use crate::types::error::{Error, Kind, Outcome, Result, is_refusal, is_transient};
+use crate::types::key_range::KeyRange;
 
 /// The delay of an item that cannot be moved to the dead-letter queue.
 const UNMOVABLE_DELAY: Duration = Duration::from_secs(3600);

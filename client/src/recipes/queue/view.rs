@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::layout::{ItemRef, Layout};
 use super::mirror::{Delta, Mirror, split};
 use super::store::Store;
-use crate::error::Result;
+use crate::types::error::Result;
 
 /// The items and the claims below some id, at one revision.
 #[derive(Clone, Default)]

@@ -7,11 +7,11 @@ use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
 use super::{Claim, Hold};
-use crate::error::{Result, is_transient};
-use crate::key_range::KeyRange;
+use crate::engine::session::clock::BootInstant;
+use crate::engine::watch::notice::{Event, EventKind, Notice};
 use crate::kv::range::Range;
-use crate::session::clock::BootInstant;
-use crate::watch::notice::{Event, EventKind, Notice};
+use crate::types::error::{Result, is_transient};
+use crate::types::key_range::KeyRange;
 
 /// How long a claim whose key is gone waits before it asks for its lease again. A member can report
 /// the deletions of a revoked lease a moment before the leader has forgotten that lease.

@@ -21,16 +21,16 @@ use super::maintenance::mark_watch::MarkWatch;
 use super::reason::Reason;
 use super::slot::{Slot, delete};
 use super::subject::Subject;
-use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result, is_transient};
-use crate::key_range::{KeyRange, join};
+use crate::engine::session::names::Name;
+use crate::engine::session::task::SessionHandle;
 use crate::kv::put::Put;
 use crate::lock::queue_entry::LATE_APPLY_LIMIT;
-use crate::session::names::Name;
-use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
+use crate::types::backoff::ATTEMPTS;
+use crate::types::error::{Error, Kind, Outcome, Result, is_transient};
+use crate::types::key_range::{KeyRange, join};
 
 /// One registration on one session.
 pub(super) struct Claim {

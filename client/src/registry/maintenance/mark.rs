@@ -15,11 +15,11 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
 use crate::process::{Process, from_unix_secs, unix_secs};
 use crate::registry::endpoint::Endpoint;
 use crate::registry::entry::{self, CheckFailure, MARK_OP, MARK_SUFFIX, RegistryEntry};
 use crate::registry::location::Parts;
+use crate::types::error::{Error, Result};
 
 /// What maintenance takes out of rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,13 +4,13 @@
 
 use super::mark::{MaintenanceMark, MaintenanceTarget, hosts_prefix};
 use crate::client::Client;
-use crate::error::{Kind, Result};
-use crate::key_range::KeyRange;
+use crate::engine::watch::notice::{Event, Notice};
 use crate::kv::range::Range;
 use crate::registry::entry::{CheckFailure, Follows};
 use crate::registry::lazy_watch::LazyWatch;
 use crate::registry::slot::Slot;
-use crate::watch::notice::{Event, Notice};
+use crate::types::error::{Kind, Result};
+use crate::types::key_range::KeyRange;
 
 /// What one claim knows of its marks.
 pub(in crate::registry) struct MarkWatch {

@@ -11,14 +11,14 @@ use tonic::Code;
 use super::mark::{MaintenanceMark, MaintenanceTarget};
 use super::parked::{park, unpark};
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
-use crate::key_range::KeyRange;
 use crate::kv::put::Put;
 use crate::kv::scan::Scan;
 use crate::registry::entry::{self, Follows, MAX_REASON_BYTES, RegistryEntry};
 use crate::registry::slot::delete;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn};
+use crate::types::error::{Error, Kind, Result};
+use crate::types::key_range::KeyRange;
 
 /// How often a start reads the keys again because one has changed. Two rounds suffice unless a
 /// client that does not follow marks keeps writing its key.

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::SITE_SIZE;
-use crate::mutex::Mutex;
+use crate::types::mutex::Mutex;
 
 /// The units of CPU for a TLS handshake and for a login. Reading a client's packet and responding
 /// to it takes one.

@@ -13,9 +13,9 @@ use tonic::Code;
 use super::SITE_SIZE;
 use super::costs::Costs;
 use super::wire::Wire;
-use crate::connection_status::Counters;
 use crate::simulation::server::Shared;
 use crate::simulation::store::{Refusal, Store};
+use crate::types::connection_status::Counters;
 use crate::{Client, ClientBuilder, ConnectOptions, Credentials};
 
 /// What an endpoint leads to. Names, load balancers and proxies lead to [`State::listed`].

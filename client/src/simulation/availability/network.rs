@@ -23,8 +23,8 @@ use super::deployment::{
     Address, ContactKind, Deployment, Health, Login, Proxy, Route, State, Topology,
 };
 use super::wire::{Forwarding, Wire};
-use crate::channel::Boxed;
-use crate::channel::in_memory::{self, Network, SendQueue, Socket};
+use crate::engine::channel::Boxed;
+use crate::engine::channel::in_memory::{self, Network, SendQueue, Socket};
 use crate::simulation::cluster::{Cluster, Faults};
 use crate::simulation::grpc::{self, Rpc, decode, framed};
 use crate::simulation::store::Refusal;

@@ -13,8 +13,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::deployment::{Address, ContactKind, Deployment};
-use crate::channel::in_memory::{SendQueue, Socket};
-use crate::mutex::Mutex;
+use crate::engine::channel::in_memory::{SendQueue, Socket};
+use crate::types::mutex::Mutex;
 
 const PIPE_BYTES: usize = 1 << 16;
 

@@ -12,10 +12,10 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::Code;
 
-use crate::channel::{Boxed, in_memory};
-use crate::mutex::Mutex;
+use crate::engine::channel::{Boxed, in_memory};
 use crate::simulation::grpc::{self, Rpc, decode, framed};
 use crate::simulation::server::{Host, Shared, call};
+use crate::types::mutex::Mutex;
 use crate::{Client, ConnectOptions};
 
 pub(super) const ENDPOINT: &str = "http://store.invalid:1";

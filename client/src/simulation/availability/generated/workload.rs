@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::super::deployment::Deployment;
-use crate::mutex::Mutex;
 use crate::simulation::{assert_outage, millis, secs};
+use crate::types::mutex::Mutex;
 use crate::{Client, KeyRange, Notice, Range, Session, Watch};
 
 const WATCHED_KEY: &str = "watched";

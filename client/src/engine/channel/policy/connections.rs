@@ -1,0 +1,359 @@
+//! The state of each open connection, and which of them is the active one.
+//!
+//! ```text
+//!   dial ──────────────► Ready ──response──► Serving
+//!                          ▲                  │    ▲
+//!                         pong              fault response
+//!                          │                  ▼    │
+//!   dial and probe ────► Spare ◄───probe──── Suspect
+//! ```
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Policy;
+use super::event::{Action, Closure, Fault, Id, Member, Need, Proof};
+use super::timing::{LATE_RENEWAL_PAUSE, SPARE_PROBATION, STABLE_AGE};
+use crate::engine::channel::endpoint::address::Address;
+use crate::types::backoff::ATTEMPTS;
+
+/// One that has failed, the spare, and a new one.
+pub(super) const MAX_CONNECTIONS: usize = 3;
+
+/// An open connection.
+pub(super) struct Open {
+    pub id: Id,
+    pub address: Address,
+    /// `None` until a response has identified it.
+    pub member: Option<Member>,
+    pub state: State,
+    /// When it got this state.
+    pub since: Instant,
+    /// It has been pinged in this state.
+    is_pinged: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::channel) enum State {
+    /// It has been idle, so it may be dead.
+    Spare,
+    /// It has just responded to a handshake or a ping.
+    Ready,
+    Serving,
+    Suspect(Fault),
+}
+
+pub(super) const SILENT: State = State::Suspect(Fault::Silent);
+
+impl Open {
+    pub(super) fn fault(&self) -> Option<Fault> {
+        match self.state {
+            State::Suspect(fault) => Some(fault),
+            _ => None,
+        }
+    }
+}
+
+impl Policy {
+    pub(in crate::engine::channel) fn active(&self) -> Option<(Id, State)> {
+        self.open.first().map(|it| (it.id, it.state))
+    }
+
+    pub(in crate::engine::channel) fn active_member(&self) -> Option<Member> {
+        self.open.first()?.member
+    }
+
+    pub(in crate::engine::channel) fn is_connected(&self) -> bool {
+        matches!(self.active(), Some((_, State::Ready | State::Serving)))
+    }
+
+    /// The active connection, if it is good enough for `need`. Only renewals risk one that may be
+    /// dead, because they can be repeated. A suspect one is used again after [`Policy::draw_pause`].
+    pub(in crate::engine::channel) fn choose(&self, need: Need, has_paused: bool) -> Option<Id> {
+        let (id, state) = self.active()?;
+        let is_usable = match state {
+            State::Ready | State::Serving => true,
+            State::Spare => need == Need::Renewal,
+            SILENT => has_paused && need == Need::Renewal,
+            State::Suspect(_) => has_paused,
+        };
+        is_usable.then_some(id)
+    }
+
+    /// How long a caller waits for a better connection than a suspect one.
+    pub(in crate::engine::channel) fn draw_pause(&mut self, need: Need) -> Duration {
+        let is_silent = matches!(self.active(), Some((_, SILENT)));
+        match need {
+            // A gRPC proxy may give the next renewal to another member.
+            // Check: `a_silent_leader_behind_a_random_grpc_proxy`.
+            Need::Renewal if is_silent && self.endpoints.may_be_load_balancers() => Duration::ZERO,
+            // A member has the late one already. Check: `bench`, without a quorum.
+            Need::Renewal if is_silent => self.draw_scaled(LATE_RENEWAL_PAUSE),
+            Need::Renewal => self.draw_retry_delay(),
+            _ => self.draw_backoff(ATTEMPTS),
+        }
+    }
+
+    /// Whether a response on the connection would be no news.
+    pub(in crate::engine::channel) fn is_settled(&self, id: Id) -> bool {
+        let Some(index) = self.position(id) else {
+            return true;
+        };
+        match self.open[index].state {
+            State::Serving => self.open[index].member.is_some(),
+            State::Spare => self.is_connected(),
+            State::Ready | State::Suspect(_) => false,
+        }
+    }
+
+    pub(super) fn position(&self, id: Id) -> Option<usize> {
+        self.open.iter().position(|it| it.id == id)
+    }
+
+    /// Adds a new connection as the last one, and makes room for it.
+    pub(super) fn add(&mut self, id: Id, address: Address) {
+        // It replaces one that refuses, unless that may be the spare of a session.
+        // Checks: `every_call_ends_in_time`; `a_session_survives_broken_and_silent_streams`.
+        let is_replaced = |it: &Open| {
+            it.address == address
+                && it.fault().is_some_and(|it| it != Fault::Silent)
+                && (it.member.is_none() || !self.has_session())
+        };
+        let replaced = self.open.iter().position(is_replaced);
+        let unused = usize::from(self.is_connected())..self.open.len();
+        let oldest = unused.min_by_key(|it| self.open[*it].id);
+        if let Some(index) = replaced.or(oldest.filter(|_| self.open.len() == MAX_CONNECTIONS)) {
+            self.close(index, "closing, to make room for a new connection");
+        }
+
+        self.open.push(Open {
+            id,
+            address,
+            member: None,
+            state: State::Spare,
+            since: self.now,
+            is_pinged: false,
+        });
+    }
+
+    /// Asks each connection that may be dead for a sign of life, once.
+    /// Check: `calls_use_whichever_open_connection_recovers`.
+    pub(super) fn ping(&mut self) {
+        for open in self.open.iter_mut().filter(|it| !it.is_pinged) {
+            if matches!(open.state, State::Spare | SILENT) && self.pings.take(self.now) {
+                open.is_pinged = true;
+                self.actions.push(Action::Ping(open.id));
+            }
+        }
+    }
+
+    /// Lets a suspect connection that responds go ahead of a spare that does not.
+    /// Check: `calls_use_whichever_open_connection_recovers`.
+    pub(super) fn suspect_unanswered_spare(&mut self) {
+        if self
+            .open
+            .first()
+            .is_some_and(|it| it.state == State::Spare && it.is_pinged)
+        {
+            self.set_state(0, SILENT);
+            self.rank();
+        }
+    }
+
+    pub(super) fn ponged(&mut self, index: usize) {
+        match self.open[index].state {
+            // Pinging it again instead would be a tight loop. Check: `generated`.
+            State::Spare if !self.is_connected() => self.activate(index, State::Ready),
+            SILENT => self.set_state(index, State::Suspect(Fault::Failed)),
+            _ => self.open[index].is_pinged = false,
+        }
+        self.rank();
+    }
+
+    pub(super) fn responded(&mut self, index: usize, proof: Proof, member: Option<Member>) {
+        let has_session = self.has_session();
+        let awaits_renewal = has_session && self.hedging.is_renewal_late;
+        let open = &mut self.open[index];
+        open.member = open.member.or(member);
+        // A member without a leader serves some calls. Check: `without_a_leader_dials_back_off`.
+        if open.fault().is_some_and(|it| !it.is_disproved_by(proof)) {
+            return;
+        }
+        // It does not refuse a renewal, but lets it wait. Check: `generated`.
+        if awaits_renewal && proof < Proof::HasLeader {
+            return;
+        }
+        // A member without a leader breaks off renewals, but still serves local reads. So these do
+        // not clear that fault. Check: `generated`.
+        if has_session && open.fault() == Some(Fault::Failed) && proof == Proof::Responds {
+            return;
+        }
+        if proof == Proof::IsPrimary {
+            self.endpoints
+                .update(&open.address, |it| it.is_wrong_cluster = false);
+        }
+
+        if index == 0 || !self.is_connected() {
+            self.serve_on(index);
+        } else {
+            self.set_state(index, State::Spare);
+        }
+    }
+
+    /// Makes a connection that has just responded the active one.
+    pub(super) fn serve_on(&mut self, index: usize) {
+        if self.open[index].state != State::Serving {
+            let address = self.open[index].address.clone();
+            self.explain(
+                &address,
+                "using this endpoint, because it has served a request",
+            );
+            self.activate(index, State::Serving);
+            self.cancel_dials(|_| true);
+        }
+        self.note_serving_member();
+    }
+
+    pub(super) fn activate(&mut self, index: usize, state: State) {
+        if self.is_connected() {
+            self.set_state(0, State::Spare);
+        }
+        self.open[..=index].rotate_right(1);
+        self.set_state(0, state);
+    }
+
+    /// Ends the probation of a spare whose packets are lost. A busy member's kernel would acknowledge
+    /// them. Check: `generated`.
+    pub(super) fn unacknowledged(&mut self, index: usize) {
+        if index == 0 && self.open[0].state == State::Spare {
+            self.failover.probation_end = None;
+            self.failed(0, Fault::Silent);
+        }
+    }
+
+    pub(super) fn failed(&mut self, index: usize, fault: Fault) {
+        let Open {
+            state,
+            since,
+            member,
+            ref address,
+            ..
+        } = self.open[index];
+        self.explain(&address.clone(), fault.explanation());
+        if state == State::Serving && self.now >= since + STABLE_AGE {
+            self.begin_failover();
+            // Check: `bench`, without a quorum.
+            self.postpone_spare();
+        }
+
+        // A connection that may lead to the same member is no alternative.
+        // Check: `a_holder_without_a_spare_gets_past_a_member_that_stalls`.
+        for other in 1..self.open.len() {
+            let it = &self.open[other];
+            if it.state == State::Spare && (it.member.is_none() || it.member == member) {
+                self.set_state(other, State::Suspect(fault));
+            }
+        }
+        self.set_state(index, State::Suspect(fault));
+        if fault == Fault::WrongCluster {
+            self.met_wrong_cluster(index);
+        }
+
+        // Suspect connections take turns. Check: `calls_use_whichever_open_connection_recovers`.
+        self.open[index..].rotate_left(1);
+        match (index, fault) {
+            (0, Fault::Silent) => {
+                self.doubt_suspects();
+                self.fail_over(self.hedging.extra_wait);
+            }
+            (0, _) => self.fail_over(Duration::ZERO),
+            // The active connection's probation does not start again.
+            // Check: `a_cut_off_member_that_still_responds`.
+            _ => self.rank(),
+        }
+    }
+
+    pub(super) fn closed(&mut self, index: usize, closure: Closure) {
+        let closed = self.close(index, closure.explanation());
+        let has_worked = closed.state == State::Serving || self.now >= closed.since + STABLE_AGE;
+        // Checks: `a_rolling_restart_at_half_load`; `frequent_goaways_do_not_prevent_a_spare`.
+        if has_worked && !(closure == Closure::Retired && self.is_spare_postponed()) {
+            self.postpone_spare();
+        }
+        if index == 0 {
+            if has_worked && closed.fault().is_none() {
+                self.begin_failover();
+            }
+            if closure == Closure::Broken {
+                self.doubt_suspects();
+            }
+            self.failover.left = Some(closed.address);
+            self.fail_over(Duration::ZERO);
+        }
+
+        if self.open.is_empty() {
+            // The server may have restarted. Check: `every_call_ends_in_time`.
+            self.shorten_handshake_backoff();
+        } else if has_worked && closure != Closure::Retired {
+            self.open_failover_window();
+        }
+    }
+
+    pub(super) fn close(&mut self, index: usize, reason: &'static str) -> Open {
+        let closed = self.open.remove(index);
+        self.explain(&closed.address, reason);
+        self.actions.push(Action::Close(closed.id));
+        closed
+    }
+
+    /// What has killed the active connection may have killed the suspect ones too. They must respond
+    /// to a ping, or calls would wait on each in turn. A late renewal starts a dial by itself.
+    /// Check: `generated`.
+    fn doubt_suspects(&mut self) {
+        for index in 0..self.open.len() {
+            // A pong erases the fault. Any response of a standby would then end the search.
+            let may_be_erased = |it| it != Fault::WrongCluster;
+            if self.open[index].fault().is_some_and(may_be_erased) && !self.hedging.is_renewal_late
+            {
+                self.set_state(index, SILENT);
+            }
+        }
+    }
+
+    /// Makes the best connection the active one. The probation of a spare is shorter by the time that
+    /// a renewal has already `waited` beyond the usual.
+    /// Check: `a_holder_outlasts_the_silence_of_both_connections`.
+    fn fail_over(&mut self, waited: Duration) {
+        self.rank();
+        let Some(spare) = self.open.first().filter(|it| it.state == State::Spare) else {
+            return;
+        };
+
+        self.explain(
+            &spare.address.clone(),
+            "trying this idle connection before any dial",
+        );
+        let probation = self.draw_scaled(SPARE_PROBATION);
+        self.failover.probation_end = Some(self.now + probation.saturating_sub(waited));
+        self.open_failover_window();
+    }
+
+    /// Among equals, the connection that has failed longest ago stays first.
+    /// Check: `calls_use_whichever_open_connection_recovers`.
+    fn rank(&mut self) {
+        self.open.sort_by_key(|it| match it.state {
+            State::Ready | State::Serving => 0,
+            State::Spare => 1,
+            SILENT => 3,
+            State::Suspect(_) => 2,
+        });
+    }
+
+    pub(super) fn set_state(&mut self, index: usize, state: State) {
+        let open = &mut self.open[index];
+        if open.state != state {
+            (open.state, open.since, open.is_pinged) = (state, self.now, false);
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Every duration of the connection policy, each with one purpose. A range is drawn from at random, so
+//! that clients do not act in step. The backoffs are in `backoff.rs`.
+//!
+//! With the default TTL, a holder's member that falls silent leads to this timeline:
+//!
+//! | after the renewal | what happens                                                     |
+//! |-------------------|------------------------------------------------------------------|
+//! | 1.5 s             | The renewal is late, and is repeated on the spare.               |
+//! | 2 s               | If TCP has not acknowledged that, the client dials.              |
+//! | 4 to 4.7 s        | Otherwise [`SPARE_PROBATION`] ends, and the client dials.        |
+//! | 5.7 to 6 s        | The session is lost.                                             |
+
+use std::ops::Range;
+use std::time::Duration;
+
+const fn millis(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+// Dials.
+
+/// The wait for a TCP connection before the next address is dialled too. RFC 8305 recommends it.
+/// Checks: `a_drain_costs_one_dial`; `frequent_goaways_do_not_each_stall`.
+pub(super) const CONNECT_ATTEMPT_DELAY: Duration = millis(250);
+/// The same for a handshake while the old connection still works, as after a GOAWAY. A member that
+/// drains for 30 s leaves time for two.
+pub(super) const MOVE_ATTEMPT_DELAY: Duration = secs(14);
+/// The limit of the pauses that double with each handshake. Within the promised 16 s, it leaves time to
+/// get past addresses that do not respond. Check: `generated`.
+pub(super) const MAX_HANDSHAKE_PAUSE: Duration = secs(14);
+/// How long an address that has left a dial unanswered comes last. Proxies send GOAWAY every few
+/// seconds under load, and each would otherwise stall the calls for an attempt.
+pub(super) const SILENCE_MEMORY: Duration = secs(60);
+/// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
+/// little: a member without a leader serves some calls and refuses the others.
+/// Check: `a_server_that_fails_at_once`.
+pub(in crate::engine::channel) const STABLE_AGE: Duration = secs(1);
+/// The backoff starts again if nothing has waited for a connection for this long.
+pub(super) const BACKOFF_RESET: Duration = secs(14);
+
+// Sessions. The durations of this group shrink in proportion to a TTL below `REFERENCE_TTL`.
+
+/// Check: `a_session_with_a_short_ttl`.
+pub(super) const REFERENCE_TTL: Duration = secs(10);
+/// The longest pause between attempts that cost the members little, such as dials of a closed port.
+pub(crate) const SESSION_RETRY_DELAY: Duration = millis(500);
+/// How long a spare may take to serve before the client dials. It is longer than an election, and
+/// all holders of the failed member arrive at once. Check: `bench`, without a quorum.
+pub(super) const SPARE_PROBATION: Range<Duration> = millis(2500)..millis(3200);
+/// The same for a new connection to a member. It doubles with each handshake.
+pub(super) const NEW_CONNECTION_PROBATION: Range<Duration> = secs(1)..secs(2);
+/// The pause before a renewal is repeated on a connection that already has a late one.
+pub(super) const LATE_RENEWAL_PAUSE: Range<Duration> = secs(1)..secs(2);
+
+// Slow responses.
+
+/// For this long after a member has failed, the others take over its clients and may be slow, so
+/// renewals are repeated as late as possible.
+pub(super) const FAILOVER_WINDOW: Duration = secs(14);
+/// No renewal or login is repeated sooner, however little of the lease is left.
+/// Check: `an_expiring_lease_is_not_renewed_ever_faster`.
+pub(in crate::engine::channel) const MIN_HEDGE_DELAY: Duration = millis(250);
+/// A renewal that takes this long indicates a busy member. Check: `a_rolling_restart_at_half_load`.
+pub(super) const SLOW_ROUND_TRIP: Duration = millis(250);
+/// The most by which the liveness checks of a busy member are delayed. With the default keepalive, a
+/// call then still leaves a dead connection before its deadline. Check: `a_busy_cluster_recovers`.
+pub(super) const MAX_GRACE: Duration = secs(2);
+/// Limits a ping, and a probe with its dial. Nothing depends on their speed.
+/// Check: `a_probe_that_a_proxy_gives_to_a_silent_member`.
+pub(in crate::engine::channel) const PROBE_TIMEOUT: Duration = secs(14);
+/// Between pings, after a burst. Each late renewal would otherwise cause one. Check: `generated`.
+pub(super) const PING_INTERVAL: Duration = secs(1);
+
+// A calm cluster.
+
+/// The age of a session at its first spare. A short script has ended by then.
+/// Check: `only_a_session_that_lasts_has_a_spare`.
+pub(super) const FIRST_SPARE_DELAY: Range<Duration> = secs(2)..secs(4);
+/// The pause after the first attempt to find a spare. It doubles with each further one.
+/// Check: `generated`.
+pub(super) const SPARE_RETRY_DELAY: Range<Duration> = secs(1)..secs(2);
+/// The least pause after an attempt that a member has refused. The cause may be a fault that the client
+/// has not noticed yet, and that needs its burst of handshakes. Check: `generated`.
+pub(super) const FAILED_PROBE_PAUSE: Duration = secs(7);
+/// Between the probes of a spare. Proxies commonly close a connection after 50 or 60 idle seconds.
+/// Check: `frequent_goaways_do_not_prevent_a_spare`.
+pub(super) const SPARE_PROBE_INTERVAL: Range<Duration> = secs(40)..secs(48);
+/// From a fault to the dial of the next spare. It spreads the handshakes, and lets those go first that
+/// a rolling restart or other clients need.
+pub(super) const SPARE_REPLACEMENT_DELAY: Range<Duration> = secs(60)..secs(300);
+/// Before each attempt to return to the first member.
+/// Checks: `a_client_stays_if_its_first_member`; `a_drain_costs_one_dial`.
+pub(super) const REBALANCING_INTERVAL: Range<Duration> = secs(60)..secs(300);
