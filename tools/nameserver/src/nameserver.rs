@@ -7,6 +7,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, FutureExt as _};
 use keystead_catalog::{CatalogUpdater, Lookups};
 use keystead_client::Client;
 use parking_lot::RwLock;
@@ -119,7 +120,12 @@ impl Nameserver {
     ///
     /// # Errors
     /// [`Error::Registry`], [`Error::Receive`].
-    pub async fn run(self, client: &Client) -> Result<(), Error> {
+    pub fn run(self, client: &Client) -> BoxFuture<'_, Result<(), Error>> {
+        // A boxed future is compiled here, fully optimised, and not in the crate that awaits it.
+        self.serve(client).boxed()
+    }
+
+    async fn serve(self, client: &Client) -> Result<(), Error> {
         let (address, domain) = (self.address, &self.domain);
         let prefix = String::from_utf8_lossy(&self.prefix);
         tracing::info!(%address, %domain, ?prefix, "serving DNS");

@@ -26,6 +26,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use futures::future::{FutureExt as _, LocalBoxFuture};
 use keystead_client::{ClientBuilder, Error, Kind};
 use keystead_listener::accept;
 use keystead_metrics::SharedCounter;
@@ -125,7 +126,12 @@ impl Ui {
     }
 
     /// Serves browsers. Dropping the future closes all their connections.
-    pub async fn serve(self) -> Infallible {
+    pub fn serve(self) -> LocalBoxFuture<'static, Infallible> {
+        // A boxed future is compiled here, and not in the binary, which optimises it at length.
+        self.accept_browsers().boxed_local()
+    }
+
+    async fn accept_browsers(self) -> Infallible {
         let serve = |socket, _| connection::serve(socket, &self.routes);
         accept(
             self.listener,

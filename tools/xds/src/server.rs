@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, FutureExt as _};
 use keystead_catalog::{CatalogUpdater, Lookups, http};
 use keystead_client::{Client, Host, Location};
 use keystead_tls::{Acceptor, Handshakes, KeyPair, Settings};
@@ -138,7 +139,12 @@ impl XdsServer {
     ///
     /// # Errors
     /// [`Error::Registry`].
-    pub async fn run(self, client: &Client) -> Result<(), Error> {
+    pub fn run(self, client: &Client) -> BoxFuture<'_, Result<(), Error>> {
+        // A boxed future is compiled here, fully optimised, and not in the crate that awaits it.
+        self.serve(client).boxed()
+    }
+
+    async fn serve(self, client: &Client) -> Result<(), Error> {
         let (address, prefix) = (self.address, self.options.prefix);
         tracing::info!(%address, prefix, "serving xDS");
         warnings::check_timeouts(&self.service_configs);

@@ -8,6 +8,7 @@ mod reconciler;
 mod source;
 
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::time::Duration;
 
 use keystead_client::Client;
@@ -36,7 +37,18 @@ pub async fn validate(path: PathBuf, host: Option<String>) -> Result<usize, Erro
 ///
 /// # Errors
 /// The file has an error at the start, or the cluster refuses all of its endpoints.
-pub async fn run(
+pub fn run(
+    client: Client,
+    path: PathBuf,
+    host: Option<String>,
+    drain: Duration,
+    notify: fn(&str),
+) -> Pin<Box<dyn Future<Output = Result<(), Error>>>> {
+    // A boxed future is compiled here, and not in the binary, which optimises it at length.
+    Box::pin(follow(client, path, host, drain, notify))
+}
+
+async fn follow(
     client: Client,
     path: PathBuf,
     host: Option<String>,
