@@ -2,7 +2,7 @@
 //! invoked as `etcdutl`.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use keystead_server::Config;
@@ -56,7 +56,12 @@ pub fn digest_error(path: &Path) -> Option<String> {
         return Some("snapshot missing hash but --skip-hash-check=false".to_owned());
     }
     let (mut hasher, mut expected) = (Sha256::new(), Vec::new());
-    io::copy(&mut (&file).take(size_bytes - DIGEST_BYTES), &mut hasher).ok()?;
+    let mut pages = BufReader::new((&file).take(size_bytes - DIGEST_BYTES));
+    while let chunk @ [_, ..] = pages.fill_buf().ok()? {
+        hasher.update(chunk);
+        let length = chunk.len();
+        pages.consume(length);
+    }
     file.read_to_end(&mut expected).ok()?;
     let (expected, found) = (hex(&expected), hex(&hasher.finalize()));
     (expected != found).then(|| format!("expected sha256 {expected}, got {found}"))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 
 use fuser::Errno;
-use rand::Rng;
+use rand::{Rng, RngExt as _};
 
 use crate::census::Census;
 
