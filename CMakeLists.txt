@@ -20,9 +20,15 @@ else()
         message(FATAL_ERROR "Keystead's client is written in Rust, but cargo is missing: install it from https://rustup.rs")
     endif()
     set(built "${PROJECT_BINARY_DIR}/cargo/release")
+    # Rust links musl statically by default, and then makes no shared library.
+    execute_process(COMMAND "${KEYSTEAD_CARGO}" -vV OUTPUT_VARIABLE cargo_version)
+    set(cargo "${KEYSTEAD_CARGO}")
+    if(cargo_version MATCHES "host: [^\n]*-musl")
+        set(cargo "${CMAKE_COMMAND}" -E env "RUSTFLAGS=$ENV{RUSTFLAGS} -Ctarget-feature=-crt-static" "${KEYSTEAD_CARGO}")
+    endif()
     # It runs in every build, because only cargo knows whether the library is fresh.
     add_custom_target(keystead_cargo
-        COMMAND "${KEYSTEAD_CARGO}" build --locked --release -p keystead-c --target-dir "${PROJECT_BINARY_DIR}/cargo"
+        COMMAND ${cargo} build --locked --release -p keystead-c --target-dir "${PROJECT_BINARY_DIR}/cargo"
         BYPRODUCTS "${built}/libkeystead${CMAKE_SHARED_LIBRARY_SUFFIX}" "${built}/libkeystead.a"
         WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}"
         USES_TERMINAL VERBATIM)
