@@ -91,6 +91,30 @@
     <directory>${built}</directory>
     <sourceDirectory>src/main/kotlin</sourceDirectory>
     <plugins>
+      <!-- Says why the script below cannot run, before Maven tries it. -->
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.5.0</version>
+        <executions>
+          <execution>
+            <id>build-host</id>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireOS>
+                  <family>!windows</family>
+                  <message>The jar cannot be built on Windows. Use the jar of a release, which has the Windows library, or make one in WSL as packaging/README.md describes.</message>
+                </requireOS>
+                <!-- Only a JVM on macOS calls this architecture x86_64. On Linux it is amd64. -->
+                <requireOS>
+                  <arch>!x86_64</arch>
+                  <message>The JVM client does not support Intel Macs. On Apple silicon, use a JDK for aarch64.</message>
+                </requireOS>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
