@@ -19,12 +19,13 @@ MTLS_HOLDERS = 1000
 # One cycle of a holder: two renewals and a progress request.
 WINDOW_SECS = 6
 SETTLE_SECS = 2
+OPERATIONS = {"put": "put", "get": "get", "lock": "lock and unlock"}
 
 
 def everyday(commands: dict[str, list[str]], options: argparse.Namespace, mtls: bool) -> Columns:
     """The selected rows. Each round has one new cluster of each server."""
     table = "everyday mTLS" if mtls else "everyday plain"
-    loads = [load for load in ["idle", "put", "get", "lock", "holder"] if options.only.search(f"{table} {load}")]
+    loads = [load for load in ["idle", *OPERATIONS, "holder"] if options.only.search(f"{table} {load}")]
     seconds = WINDOW_SECS * options.scale
     clients = round((MTLS_HOLDERS if mtls else HOLDERS) * options.scale)
 
@@ -54,7 +55,10 @@ class Meter:
 
     def per(self, title: str, count: float) -> list[Figure]:
         cpu_secs, wake_ups = (now - before for now, before in zip(self.totals(), self.before, strict=True))
-        return [Figure(f"{title}: CPU", cpu_secs * 1e6 / count, "µs"), Figure(f"{title}: wake-ups", wake_ups / count)]
+        return [
+            Figure(f"CPU per {title}", cpu_secs * 1e6 / count, "µs"),
+            Figure(f"thread wake-ups per {title}", wake_ups / count),
+        ]
 
 
 def idle(cluster: Deployment, seconds: float) -> list[Figure]:
@@ -71,10 +75,10 @@ def requests(cluster: Deployment, operation: str, count: int) -> list[Figure]:
         process.stdout.readline()
         meter = Meter(cluster.members)
         report = process.stdout.readline()
-        figures = meter.per(operation, count)
+        figures = meter.per(OPERATIONS[operation], count)
     if process.returncode:
         raise subprocess.CalledProcessError(process.returncode, command)
-    return [*figures, Figure(f"{operation}: median latency", json.loads(report)["p50_ms"], "ms")]
+    return [*figures, Figure(f"median latency of a {OPERATIONS[operation]}", json.loads(report)["p50_ms"], "ms")]
 
 
 def holders(cluster: Deployment, count: int, seconds: float) -> list[Figure]:
@@ -89,7 +93,7 @@ def holders(cluster: Deployment, count: int, seconds: float) -> list[Figure]:
         time.sleep(SETTLE_SECS + seconds)
         meter = Meter(cluster.members)
         time.sleep(seconds)
-        figures = meter.per("lock holder, per second", count * seconds)
+        figures = meter.per("lock holder and second", count * seconds)
         if clients.losses:
             sys.exit(f"the clients lost {clients.losses} locks")
-        return [*figures, Figure("lock holder: memory", (memory_kb() - before_kb) / count, "kB")]
+        return [*figures, Figure("memory per lock holder", (memory_kb() - before_kb) / count, "kB")]

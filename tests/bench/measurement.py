@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import re
+import signal
 import statistics
 import subprocess
 import sys
@@ -16,6 +17,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from member import SKIPPED, Member, build_oracle, peer_urls
 from table import Columns, Figure, in_rounds
@@ -29,6 +31,8 @@ KEY = "headline"
 # Long enough for a server's background work on the last requests, which counts for its CPU.
 SETTLE_SECS = 1.5
 STEP_TIMEOUT_SECS = 600
+# A new member fills its first log segments with zeros, and faults its memory in. After this many large puts, it reuses both.
+LARGE_WARM_UP_PUTS = 18_000
 # The time of one election is random, so several are measured.
 FAILOVERS = 3
 # A put is repeated after this time, because etcd holds one that it has sent to a dead leader for 7 s.
@@ -78,6 +82,7 @@ class Workload:
     requests_flag: str = "--total"
     results_per_request: int = 1
     clients: int = 100
+    warm_up_requests: int = 0
 
 
 TRANSACTIONS = ["txn-put", "--key-space-size=10000", f"--val-size={VALUE_BYTES}", "--txn-ops=10"]
@@ -88,9 +93,9 @@ WORKLOADS = [
     Workload("transaction of ten puts", 1, 15_000, TRANSACTIONS),
     Workload("keepalive of a lease", 1, 50_000, ["lease-keepalive"]),
     Workload(f"event for one of {WATCHERS:,} watchers", 1, 500, WATCHES, "--put-total", WATCHERS),
-    Workload("put of 16 KB", 1, 15_000, puts(10_000, LARGE_BYTES)),
+    Workload("put of 16 KB", 1, 15_000, puts(10_000, LARGE_BYTES), warm_up_requests=LARGE_WARM_UP_PUTS),
     Workload("put, sum of three members", 3, 30_000, puts(10_000)),
-    Workload("lone put, sum of three members", 3, 5_000, puts(10_000), clients=1),
+    Workload("put of a single client, sum of three members", 3, 5_000, puts(10_000), clients=1),
     Workload("linearizable read, sum of three members", 3, 60_000, ["range", KEY]),
 ]
 
@@ -114,10 +119,16 @@ class Measurement:
         with self.cluster(workload.members) as members:
             # A lone client would otherwise reach the leader only in some rounds.
             targets = members if workload.clients > 1 else [self.leader(members)]
-            arguments = [*workload.arguments, f"{workload.requests_flag}={requests}"]
+
+            def send(count: int) -> None:
+                arguments = [*workload.arguments, f"{workload.requests_flag}={count}"]
+                self.benchmark(targets, *arguments, clients=workload.clients)
+                time.sleep(SETTLE_SECS)
+
+            if workload.warm_up_requests:
+                send(workload.warm_up_requests)
             before = sum(member.cpu_secs() for member in members)
-            self.benchmark(targets, *arguments, clients=workload.clients)
-            time.sleep(SETTLE_SECS)
+            send(requests)
             used = sum(member.cpu_secs() for member in members) - before
         return Figure(workload.title, used * 1e6 / (requests * workload.results_per_request), "µs")
 
@@ -127,27 +138,32 @@ class Measurement:
             if self.selects(title := f"puts per second, one client and {cluster}"):
                 with self.cluster(size) as members:
                     yield self.lone_puts(title, members)
-        if self.selects(title := "pause of writes after kill -9 of the leader"):
-            with self.cluster(3) as members:
-                yield Figure(title, statistics.median(self.write_pause_ms(members) for _ in range(FAILOVERS)), "ms")
+        for fault, event in [(signal.SIGKILL, "crashes"), (signal.SIGSTOP, "freezes")]:
+            if self.selects(title := f"write pause when the leader's process {event}"):
+                with self.cluster(3) as members:
+                    pauses = [self.write_pause_ms(members, fault) for _ in range(FAILOVERS)]
+                yield Figure(title, statistics.median(pauses), "ms")
         yield from self.with_many_keys(keystead)
 
     def with_many_keys(self, keystead: str) -> Iterator[Figure]:
-        memory, restart = "anonymous memory with a million keys", "restart after kill -9, until the first response"
+        keys = self.scaled(KEYS)
+        memory, disk = f"anonymous memory with {keys:,} keys", f"database file with {keys:,} keys"
+        restart = "restart after kill -9, until the first response"
         maintenance = {
             "slowest put during a compaction": "etcdctl compaction --physical {revision}",
             "slowest put during a defragmentation": "etcdctl defrag",
             "slowest put during `etcdctl snapshot save`": "etcdctl snapshot save {file}",
             "slowest put during `keystead snapshot save`": "{keystead} snapshot save {file}",
         }
-        if not any(map(self.selects, [memory, restart, *maintenance])):
+        if not any(map(self.selects, [memory, disk, restart, *maintenance])):
             return
         with self.cluster(1) as (member,):
-            keys = self.scaled(KEYS)
             # A tenth of the keys is written twice, so that compaction has something to remove.
             self.benchmark([member], *puts(keys), f"--total={keys + keys // 10}", clients=1000)
             if self.selects(memory):
                 yield Figure(memory, member.memory_bytes("RssAnon") / 1e6, "MB")
+            if self.selects(disk):
+                yield Figure(disk, self.status(member)["dbSize"] / 1e6, "MB")
             if self.selects(restart):
                 yield Figure(restart, restart_secs(member), "s")
             revision = json.loads(self.call(member, "etcdctl", "get", KEY, "--write-out=json"))["header"]["revision"]
@@ -184,15 +200,16 @@ class Measurement:
         report = self.benchmark([self.leader(members)], *puts(10_000), f"--total={self.scaled(5000)}", clients=1)
         return Figure(title, number_after("Requests/sec", report), more_is_better=True)
 
-    def write_pause_ms(self, members: list[Member]) -> float:
-        """Kills the leader, and later restarts it. Returns the time from the signal until a follower responds to a put."""
+    def write_pause_ms(self, members: list[Member], fault: signal.Signals) -> float:
+        """Signals the leader, and later restarts it. Returns the time from the signal until a follower responds to a put."""
         time.sleep(SETTLE_SECS)
         leader = self.leader(members)
         follower = next(member for member in members if member is not leader)
         begin = time.monotonic()
-        leader.kill()
+        os.kill(leader.pid, fault)
         first_response(follower, "put", PUT_TIMEOUT_SECS)
         elapsed = time.monotonic() - begin
+        leader.kill()
         leader.launch()
         first_response(leader)
         return elapsed * 1e3
@@ -201,8 +218,11 @@ class Measurement:
         return next(member for member in members if self.leads(member))
 
     def leads(self, member: Member) -> bool:
-        status = json.loads(self.call(member, "etcdctl", "endpoint", "status", "--write-out=json"))[0]["Status"]
+        status = self.status(member)
         return bool(status.get("leader") == status["header"]["member_id"])
+
+    def status(self, member: Member) -> dict[str, Any]:
+        return dict(json.loads(self.call(member, "etcdctl", "endpoint", "status", "--write-out=json"))[0]["Status"])
 
     def slowest_put_ms(self, member: Member, keys: int, *command: str) -> float:
         """Puts 1,000 keys a second, from a second before a client's command until after its end."""
