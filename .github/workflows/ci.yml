@@ -1,16 +1,16 @@
-# Tests every change on Linux, macOS and Windows. A tag `v*`, or a start by hand, also runs the release check, makes a release and uses
-# it on each system. The result is the artifact `release`; nothing is published. A weekly run finds new advisories, tries new seeds,
-# and runs the next part of the long run.
+# Tests every change on Linux, macOS and Windows. Started by hand, or by publish.yml for a tag, it also runs the release check, makes a
+# release and uses it on each system. The result is the artifact `release`. A weekly run finds new advisories, tries new seeds, and runs
+# the next part of the long run.
 name: ci
 
 on:
   push:
     branches: [main]
-    tags: ["v*"]
   pull_request:
   schedule:
     - cron: "17 3 * * 1"
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
