@@ -670,6 +670,7 @@ ks_connection_status *ks_client_status(ks_client *client, ks_error **error);
 bool ks_is_closed(ks_client *client);
 bool ks_set_threads(int64_t threads, ks_error **error);
 const char *ks_version(void);
+ks_call *ks_ready(ks_client *client, int64_t timeout_ms);
 ks_call *ks_at(ks_client *client, const char *endpoint);
 ks_call *ks_close(ks_client *client);
 ks_call *ks_sync_endpoints(ks_client *client);
