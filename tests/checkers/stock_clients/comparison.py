@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from fractions import Fraction
 
 from clients import ALL, DEADLINE_SECS, Client
-from faults import Full, Hung, Lagging, Partitioned, Starting
+from faults import Full, Hung, Lagging, Starting
 from rules import has_dropped_watch
 from scenarios import STREAM_PATIENCE_SECS, Scenario
 from trial import Trial
@@ -61,8 +61,5 @@ def exception(measure: str, ours: list[Trial], etcd: list[Trial], name: str) -> 
 
 
 def may_trail_release(measure: str, scenario: Scenario) -> bool:
-    if scenario.target == "all":
-        # The first full member still sees a healthy majority, and chance decides whether the clients are there.
-        return scenario.fault is Full and measure in (WATCHES, DIALS)
-    # 0.4.0 gained these by ending all streams early, which only `--prefer-failover` still does.
-    return scenario.keeps_streams and measure in (CALLS, LEASES if scenario.fault is Partitioned else DIALS)
+    # The first full member still sees a healthy majority, and chance decides whether the clients are there.
+    return scenario.target == "all" and scenario.fault is Full and measure in (WATCHES, DIALS)
