@@ -14,7 +14,7 @@ pub const FLAGS: &[Flag] = &[
         "auto-compaction-mode",
         Kind::Text,
         "periodic",
-        "periodic or revision",
+        "How to read --auto-compaction-retention: periodic for a time, or revision for a number of revisions",
     ),
     flag(
         "auto-compaction-retention",

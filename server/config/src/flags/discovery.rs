@@ -99,7 +99,7 @@ pub const FLAGS: &[Flag] = &[
         "discovery-keepalive-time",
         Kind::Duration,
         "2s",
-        "Time between two pings to an endpoint, at least 10s",
+        "Time between two pings to an endpoint. A value below 10s counts as 10s",
     ),
     flag(
         "discovery-keepalive-timeout",

@@ -13,13 +13,13 @@ pub const FLAGS: &[Flag] = &[
         "log-level",
         Kind::Text,
         |_| LogOptions::default().level.to_owned(),
-        "debug, info, warn, error, panic or fatal",
+        "The least severe messages to log: debug, info, warn, error, panic or fatal",
     ),
     flag(
         "log-format",
         Kind::Text,
         "json, or console on a terminal",
-        "json or console",
+        "The format of the log: json, or console for plain text",
     ),
     derived(
         "log-outputs",
