@@ -3,7 +3,7 @@
 # of `--reuse-values`.
 
 image:
-  # The image that you built from packaging/Containerfile. Required.
+  # The image that you built from packaging/Containerfile. Required in a clone; a published chart has the published image here.
   repository: ""
   # Defaults to the chart's appVersion. Quote a tag such as "1.10", which YAML would read as 1.1.
   tag: ""
