@@ -97,7 +97,7 @@ def test_the_tutorial_shows_what_happens(reader: Reader) -> None:
 def test_the_readme_shows_what_happens(reader: Reader) -> None:
     readme = (REPOSITORY / "README.md").read_text()
     # The README leaves the member's greeting to the tutorial. snippets.py has its programs.
-    assert "\nkeystead serve  " in readme
+    assert " -p keystead -- serve\n" in readme
     start_member(reader)
     [session] = re.findall(r"```console\n(.*?)```", readme, re.DOTALL)
     for step in re.split(r"^(?=\$ )", session, flags=re.MULTILINE):
