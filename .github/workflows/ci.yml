@@ -109,7 +109,6 @@ jobs:
           - { platform: linux-x86_64, target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04 }
           - { platform: linux-aarch64, target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm }
           - { platform: linux-musl-x86_64, target: x86_64-unknown-linux-musl, runner: ubuntu-24.04, apt: musl-tools }
-          - { platform: linux-musl-aarch64, target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm, apt: musl-tools }
           - { platform: macos-aarch64, target: aarch64-apple-darwin, runner: macos-15 }
           - { platform: windows-x86_64, target: x86_64-pc-windows-gnu, runner: ubuntu-24.04, apt: gcc-mingw-w64-x86-64-posix }
     runs-on: ${{ matrix.runner }}
