@@ -5,6 +5,7 @@ import base64
 import contextlib
 import http.client
 import json
+import math
 import os
 import re
 import signal
@@ -37,6 +38,7 @@ LARGE_WARM_UP_PUTS = 18_000
 FAILOVERS = 3
 # A put is repeated after this time, because etcd holds one that it has sent to a dead leader for 7 s.
 PUT_TIMEOUT_SECS = 0.1
+TIMED_OUT = "etcdserver: request timed out"
 
 
 def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
@@ -225,7 +227,10 @@ class Measurement:
         return dict(json.loads(self.call(member, "etcdctl", "endpoint", "status", "--write-out=json"))[0]["Status"])
 
     def slowest_put_ms(self, member: Member, keys: int, *command: str) -> float:
-        """Puts 1,000 keys a second, from a second before a client's command until after its end."""
+        """Puts 1,000 keys a second, from a second before a client's command until after its end.
+
+        Returns infinity if a put times out, as on etcd during a long defragmentation.
+        """
 
         def maintain() -> None:
             time.sleep(1)
@@ -236,18 +241,19 @@ class Measurement:
             maintenance = pool.submit(maintain)
             # `benchmark` ends after a number of requests, not after a time.
             while not maintenance.done():
-                report = self.benchmark([member], *puts(keys), "--total=5000", "--rate=1000")
-                slowest = max(slowest, number_after("Slowest", report))
+                report = self.benchmark([member], *puts(keys), "--total=5000", "--rate=1000", may_time_out=True)
+                slowest = max(slowest, math.inf if TIMED_OUT in report else number_after("Slowest", report))
             maintenance.result()
         return slowest * 1e3
 
-    def benchmark(self, members: list[Member], *workload: str, clients: int = 100) -> str:
+    def benchmark(self, members: list[Member], *workload: str, clients: int = 100, may_time_out: bool = False) -> str:
         """Runs etcd's `benchmark`, and returns its report."""
         endpoints = ",".join(member.endpoint for member in members)
         options = [f"--endpoints={endpoints}", f"--clients={clients}", f"--conns={min(clients, 10)}", "--precise"]
         report = self.run("benchmark", *workload, *options)
         # etcd's `benchmark` exits with 0 even if requests fail.
-        if "Slowest" not in report or "Error distribution" in report:
+        errors = report.partition("Error distribution:")[2].strip().splitlines()
+        if "Slowest" not in report or not all(may_time_out and TIMED_OUT in error for error in errors):
             sys.exit(f"requests to {self.name} failed:\n{report[-2000:]}")
         return report
 

@@ -23,7 +23,9 @@ class Figure:
     rounds: tuple[float, ...] = ()
 
     def __str__(self) -> str:
-        is_whole = self.value >= 100 or isinstance(self.value, int)
+        if math.isinf(self.value):
+            return "timed out"
+        is_whole = self.value >= 100 or float(self.value).is_integer()
         digits = 0 if is_whole else 1 if self.value >= 10 else 2
         return f"{self.value:,.{digits}f} {self.unit}".strip()
 
@@ -72,7 +74,7 @@ def print_table(columns: Columns) -> None:
 
 def ratio(peer: Figure, ours: Figure) -> str:
     """How many times better `ours` is, to two digits."""
-    if not (peer.value and ours.value):
+    if not all(0 < figure.value < math.inf for figure in (peer, ours)):
         return ""
     times = ours.value / peer.value if ours.more_is_better else peer.value / ours.value
     if times > LARGEST_RATIO:
