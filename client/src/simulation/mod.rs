@@ -1,7 +1,7 @@
 //! Checks the recipes in virtual time. The whole client runs against a model of the store, over
 //! HTTP/2 in memory, with lost responses, dead connections, outages, compactions, and cancellation
-//! at every await. The file of each recipe lists its invariants, and tests/checkers/failpoints/run has a
-//! planted bug for each.
+//! at every await. The file of each recipe lists its invariants, and tests/checkers/failpoints/run
+//! has a planted bug for each.
 //!
 //! `KEYSTEAD_SEED` repeats a test exactly: see [`replay`].
 

@@ -1,6 +1,6 @@
-//! Runs members in a simulation, for tests/checkers/simulation: on one thread, in simulated time, with
-//! turmoil's network and a log on simulated files. Built only with the feature `simulation`, and
-//! active only on threads that called [`enter`].
+//! Runs members in a simulation, for tests/checkers/simulation: on one thread, in simulated time,
+//! with turmoil's network and a log on simulated files. Built only with the feature `simulation`,
+//! and active only on threads that called [`enter`].
 //!
 //! Loops that normally have their own thread run as local tasks of the simulated host, and blocking
 //! work runs immediately. The store is the real one. It commits within one step of its loop, so a

@@ -1,10 +1,10 @@
 //! Waiting for the loops that have their own thread (the log's writer, the flusher): sleeps,
 //! channels, condition variables and disk syncs that block the thread.
 //!
-//! The loops are async functions, so that tests/checkers/simulation can run them as tasks in simulated time.
-//! Every wait in them uses this module. On a real thread each wait blocks, so a loop runs from
-//! start to end in a single poll and costs no more than synchronous code. [`simulated`] is a
-//! constant `false` in every other build.
+//! The loops are async functions, so that tests/checkers/simulation can run them as tasks in
+//! simulated time. Every wait in them uses this module. On a real thread each wait blocks, so a
+//! loop runs from start to end in a single poll and costs no more than synchronous code.
+//! [`simulated`] is a constant `false` in every other build.
 
 use std::io;
 use std::sync::{Arc, mpsc};

@@ -221,7 +221,8 @@ mod switch {
     });
 
     /// Whether `failpoint` is enabled in this process. The first hit prints a line.
-    /// `tests/checkers/failpoints/run` requires this line, to be sure that the test reached the bug.
+    /// `tests/checkers/failpoints/run` requires this line, to be sure that the test reached the
+    /// bug.
     pub fn enabled(failpoint: Failpoint) -> bool {
         static REPORTED: Once = Once::new();
         let hit = CHOSEN.as_ref().filter(|(_, it)| *it == failpoint);

@@ -1,4 +1,5 @@
-//! `keystead xds` as an operator starts it. `tests/ecosystem/xds` runs it with gRPC's libraries and Envoy.
+//! `keystead xds` as an operator starts it. `tests/ecosystem/xds` runs it with gRPC's libraries and
+//! Envoy.
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! The messages of xDS v3, with only the fields that this server uses. Names and tags are those of
-//! Envoy's `.proto` files, with which `tests/ecosystem/xds` decodes them. A `oneof` appears as its used
-//! fields, and a message of type `u32` is a `google.protobuf.UInt32Value`.
+//! Envoy's `.proto` files, with which `tests/ecosystem/xds` decodes them. A `oneof` appears as its
+//! used fields, and a message of type `u32` is a `google.protobuf.UInt32Value`.
 
 use bytes::Bytes;
 use prost::Message;

@@ -91,8 +91,8 @@ fn an_old_rust_is_refused_before_the_build() {
     assert!(code == 1 && text.contains("rustup update"), "{text}");
 }
 
-/// Runs a script in tests/support/harness, with this test binary as `$0`, and returns its exit code and
-/// stdout.
+/// Runs a script in tests/support/harness, with this test binary as `$0`, and returns its exit code
+/// and stdout.
 fn bash(script: &str) -> (i32, String) {
     let output = Command::new("bash")
         .args(["-c", script])

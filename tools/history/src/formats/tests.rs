@@ -1,4 +1,5 @@
-//! The rules of `import`. tests/ecosystem/docs/test_import_formats.py compares with the reference readers.
+//! The rules of `import`. tests/ecosystem/docs/test_import_formats.py compares with the reference
+//! readers.
 
 use super::*;
 

@@ -1,7 +1,7 @@
-//! The testbed for suites in other languages. `testbed.py`, `testbed.js` and `tests/checkers/robustness`
-//! drive `serve`; shell, C and the JVM use `run`. They find this program through
-//! `KEYSTEAD_TESTBED`, or else in `target/debug`. Members run `KEYSTEAD_BIN`, or else the
-//! `keystead` in this program's directory.
+//! The testbed for suites in other languages. `testbed.py`, `testbed.js` and
+//! `tests/checkers/robustness` drive `serve`; shell, C and the JVM use `run`. They find this
+//! program through `KEYSTEAD_TESTBED`, or else in `target/debug`. Members run `KEYSTEAD_BIN`, or
+//! else the `keystead` in this program's directory.
 //!
 //! # `run [--etcd] [--members N] [--reference] -- COMMAND...`
 //!
