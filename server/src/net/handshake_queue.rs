@@ -4,10 +4,6 @@
 //! So handshakes slow down with the shards, but never stop. A thread priority would not do: it has
 //! no effect under a container's CPU limit.
 //!
-//! Renewals also wait for other members, so the shards can be idle while many are overdue, as after an
-//! election. Their clients then dial, and most leave again once they are confirmed. So a handshake
-//! first lets such a backlog drain.
-//!
 //! The newest client goes first. In a long queue the oldest is about to give up, so serving in
 //! order of arrival would spend all CPU time on handshakes that their clients abandon.
 
@@ -20,15 +16,10 @@ use keystead_tls::Turn;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 /// Enough to keep a handshake thread busy, and only a few milliseconds of CPU time.
 const TURNS_PER_SHARD: usize = 4;
-/// A backlog has drained once no renewal has been confirmed late for this long. Under CPU limits,
-/// the members take turns in stopping for up to 100 ms each.
-const BACKLOG_GAP: Duration = Duration::from_millis(500);
-/// The longest wait for a backlog. A handshake then still fits into etcdctl's dial timeout of 2 s.
-const MAX_BACKLOG_WAIT: Duration = Duration::from_millis(1500);
 /// A longer wait counts as overload.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 /// During an overload, the member warns this often.
@@ -49,36 +40,16 @@ struct Waiters {
     waiting: BTreeMap<u64, oneshot::Sender<OwnedSemaphorePermit>>,
     arrivals: u64,
     warned: Option<Instant>,
-    last_late_renewal: Option<Instant>,
 }
 
 impl HandshakeQueue {
-    /// Waits from its first poll on, and leaves the queue when it is dropped.
+    /// Joins the queue when it is first polled, and leaves it when it is dropped.
     pub(super) fn turn(self: Arc<Self>) -> Turn {
         Box::pin(async move {
-            self.wait_for_backlog().await;
             let (grant, granted) = oneshot::channel();
             let _place = self.join(grant);
             granted.await.ok()
         })
-    }
-
-    /// Notes that the member has just confirmed a renewal that had waited for long.
-    pub(crate) fn note_late_renewal(&self) {
-        self.state.lock().last_late_renewal = Some(Instant::now());
-    }
-
-    async fn wait_for_backlog(&self) {
-        let limit = Instant::now() + MAX_BACKLOG_WAIT;
-        while let Some(end) = self.backlog_end().map(|it| it.min(limit))
-            && end > Instant::now()
-        {
-            sleep_until(end).await;
-        }
-    }
-
-    fn backlog_end(&self) -> Option<Instant> {
-        Some(self.state.lock().last_late_renewal? + BACKLOG_GAP)
     }
 
     fn join(&self, grant: oneshot::Sender<OwnedSemaphorePermit>) -> Place<'_> {
@@ -178,33 +149,6 @@ mod tests {
         let newest = turns.pop().and_then(|turn| turn.now_or_never()).flatten();
         drop(newest.expect("the newest client has a turn"));
         assert_eq!(waiting_after_polls(), [2, 1, 1]);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_handshake_waits_for_a_backlog_of_renewals_but_not_for_ever() {
-        let step = Duration::from_millis(100);
-        for (late_renewals, wait) in [
-            (0, Duration::ZERO),
-            (1, BACKLOG_GAP),
-            (5, 4 * step + BACKLOG_GAP),
-            (50, MAX_BACKLOG_WAIT),
-        ] {
-            let queue = Arc::<HandshakeQueue>::default();
-            tokio::spawn(queue.clone().grant_turns());
-            let backlog = async {
-                for _ in 0..late_renewals {
-                    queue.note_late_renewal();
-                    tokio::time::sleep(step).await;
-                }
-            };
-            let handshake = async {
-                let began = Instant::now();
-                assert!(queue.clone().turn().await.is_some());
-                began.elapsed()
-            };
-            let ((), waited) = tokio::join!(biased; backlog, handshake);
-            assert_eq!(waited, wait, "{late_renewals} late renewals");
-        }
     }
 
     #[tokio::test(start_paused = true)]

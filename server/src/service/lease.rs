@@ -285,7 +285,6 @@ impl Lease {
         let took = began.elapsed();
         if took > self.member.config.consensus.election_timeout / 2 && count > 0 {
             report_delayed(&self.lessor, metadata, count, took);
-            self.member.handshake_queue.note_late_renewal();
         }
         more
     }
