@@ -58,6 +58,7 @@ use calls::attempts::Attempt;
 use calls::auth::Identity;
 pub(crate) use calls::login::RENEWALS;
 pub use calls::pacer::Pacer;
+pub(crate) use calls::proxy_check::ProxyCheck;
 use calls::status_check::StatusCheck;
 pub(crate) use calls::stream::{Receiver, Replacement, Sender};
 use calls::sync::MemberSync;

@@ -69,11 +69,7 @@ impl KeepaliveStreams {
             lease: validity.lease(),
         };
         let next = validity.counts_from().after(interval(validity.ttl()));
-        let order = Order::KeepAlive(LeaseEntry {
-            validity,
-            next,
-            scheduled: next,
-        });
+        let order = Order::KeepAlive(LeaseEntry { validity, next });
         let _ = guard.orders.send(order);
         guard
     }
@@ -114,27 +110,21 @@ struct LeaseEntry {
     validity: Arc<LeaseValidity>,
     /// When the next renewal is due. Only a response moves it on.
     next: BootInstant,
-    /// The same, before anything brought it forward.
-    scheduled: BootInstant,
 }
 
 impl LeaseEntry {
-    /// Schedules the next renewal after a response.
+    /// Schedules the next renewal after a response. Like the lease's validity, the interval counts from
+    /// the request. Check: `a_slow_response_does_not_postpone_the_next_renewal`.
     ///
     /// etcd's gRPC proxy responds only once in each third of the TTL. Renewals would drift against that
-    /// schedule until each waits for most of it. So the interval counts from a response that comes
-    /// slightly after its renewal was due. A later one leaves no time for that.
-    /// Check: `a_proxy_that_renews_leases_on_its_own_schedule`.
-    fn schedule(&mut self, now: BootInstant) {
-        let ttl = self.validity.ttl();
-        let is_slightly_late = self.scheduled < now && now < self.scheduled.after(ttl / 10);
-        let start = if is_slightly_late {
-            now
-        } else {
-            self.validity.counts_from()
-        };
-        self.scheduled = start.after(interval(ttl));
-        self.next = self.scheduled;
+    /// schedule until each waits for all of it. So behind the proxy, the interval counts from the
+    /// response, unless that has taken clearly longer than a third of the TTL.
+    /// Checks: `a_proxy_that_renews_leases_on_its_own_schedule`; `becomes_calm_again_after_a_fault`.
+    fn schedule(&mut self, now: BootInstant, is_behind_proxy: bool) {
+        let (ttl, sent) = (self.validity.ttl(), self.validity.counts_from());
+        let follows_proxy = is_behind_proxy && sent.until(now) < ttl * 2 / 5;
+        let start = if follows_proxy { now } else { sent };
+        self.next = start.after(interval(ttl));
     }
 }
 
@@ -272,7 +262,7 @@ impl Task {
             entry
                 .validity
                 .renewed(sent, ttl, response.header.into(), now);
-            entry.schedule(now);
+            entry.schedule(now, self.link.leads_to_etcd_proxy());
             entry.next
         }
     }

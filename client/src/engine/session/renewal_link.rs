@@ -23,7 +23,8 @@ use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
 use crate::config::options::CallOptions;
 use crate::engine::channel::{
-    Boxed, Channel, Hedge, Pacer, Receiver, Replacement, SESSION_RETRY_DELAY, Sender, rpc,
+    Boxed, Channel, Hedge, Pacer, ProxyCheck, Receiver, Replacement, SESSION_RETRY_DELAY, Sender,
+    rpc,
 };
 use crate::types::backoff::ATTEMPTS;
 use crate::types::error::{Error, Result};
@@ -42,6 +43,7 @@ pub(super) struct Link {
     pacer: Pacer,
     current: Current,
     late: Vec<Stream>,
+    proxy_check: ProxyCheck,
 }
 
 enum Current {
@@ -90,6 +92,7 @@ impl Link {
             options,
             current: Current::Closed(None),
             late: Vec::new(),
+            proxy_check: ProxyCheck::default(),
         }
     }
 
@@ -137,6 +140,11 @@ impl Link {
         };
         stream.pending.insert(id, renewal);
         stream.sender.send(&LeaseKeepAliveRequest { id });
+    }
+
+    /// Whether the renewals are known to go through `etcd grpc-proxy`.
+    pub(super) fn leads_to_etcd_proxy(&self) -> bool {
+        self.proxy_check.is_etcd_proxy()
     }
 
     /// When an unconfirmed renewal makes the stream late.
@@ -192,6 +200,7 @@ impl Link {
                 let event = ready!(stream.poll(context));
                 if matches!(event, Event::Response(..)) && stream.pending.is_empty() {
                     self.late.clear();
+                    self.proxy_check.update(&self.channel, &stream.receiver);
                 }
                 event
             }

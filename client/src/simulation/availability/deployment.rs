@@ -153,8 +153,8 @@ pub(super) struct State {
     pub proxy: Proxy,
     /// The load balancers end the client's TCP connection, instead of forwarding its packets.
     pub balancers_terminate_tcp: bool,
-    /// The gRPC proxy renews leases on its own schedule, as that of etcd does.
-    pub proxy_renews_leases: bool,
+    /// The gRPC proxy is etcd's: it renews leases on its own schedule, and has its own member list.
+    pub is_etcd_proxy: bool,
     /// A firewall forgets a connection that has been idle for this long.
     pub idle_timeout: Option<Duration>,
     pub max_streams: u32,
@@ -329,7 +329,7 @@ impl State {
             leader: Some(0),
             proxy: Proxy::Up,
             balancers_terminate_tcp: false,
-            proxy_renews_leases: false,
+            is_etcd_proxy: false,
             idle_timeout: None,
             max_streams: 100,
             accepts_connections: true,

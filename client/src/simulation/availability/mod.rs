@@ -9,6 +9,7 @@ mod costs;
 mod deployment;
 mod events;
 mod generated;
+mod margins;
 mod moves;
 mod network;
 mod overload;
@@ -468,7 +469,7 @@ fn a_proxy_that_renews_leases_on_its_own_schedule_makes_no_calm_lock_suspect() {
     for (ttl, seed) in [10, 15, 30].repeat(3).into_iter().zip(seed()..) {
         with_seed(seed, async {
             let deployment = network::deploy(Topology::GrpcProxy, Login::None, Duration::ZERO);
-            deployment.change(|state| state.proxy_renews_leases = true);
+            deployment.change(|state| state.is_etcd_proxy = true);
             let client = deployment.client();
             let session = client.session(secs(ttl)).await.expect("it is healthy");
             // Its probes make some renewals leave early.

@@ -229,6 +229,10 @@ impl Deployment {
         if member.is_none() && self.state.borrow().proxy == Proxy::WithoutRoutes {
             return rpc.http_error(404);
         }
+        if rpc.method == "MemberList" && self.state.borrow().is_etcd_proxy {
+            let (header, members) = (None, vec![Member::default()]);
+            return rpc.finish(framed(&MemberListResponse { header, members }));
+        }
         let member = member.or_else(|| self.pick_for_call(address))?;
         let method = rpc.method.clone();
         if method == "Check" || rpc.headers.contains_key("keystead-spare") {
@@ -314,7 +318,7 @@ impl Deployment {
                 return rpc.end(STALE_TOKEN);
             }
         }
-        if rpc.method == "LeaseKeepAlive" && self.state.borrow().proxy_renews_leases {
+        if rpc.method == "LeaseKeepAlive" && self.state.borrow().is_etcd_proxy {
             return self.renew_on_schedule(rpc).await;
         }
         let is_cut_off = || self.state.borrow().cut_off.contains(&member);
@@ -324,7 +328,14 @@ impl Deployment {
     /// Serves one lease as etcd's gRPC proxy does: it renews the lease after each third of its TTL,
     /// and only then responds to the requests that have arrived.
     async fn renew_on_schedule(&self, mut rpc: Rpc) -> Option<()> {
-        let LeaseKeepAliveRequest { id } = decode(rpc.next().await?);
+        let id = loop {
+            let LeaseKeepAliveRequest { id } = decode(rpc.next().await?);
+            if id != 0 {
+                break id;
+            }
+            // The client tests a new stream with a lease that does not exist.
+            rpc.send(framed(&self.shared.write(|store| store.renew(id))))?;
+        };
         let (mut requests, mut due) = (1, Instant::now());
         let mut ticks = interval_at(
             Instant::now() + PROXY_TICK.mul_f64(fastrand::f64()),

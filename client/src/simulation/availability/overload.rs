@@ -4,20 +4,20 @@
 //! - At up to 80 % utilisation, registrations and caches recover after each event, with bounded
 //!   dials and bytes.
 //! - At that load, the loss of one member costs no session.
-//! - At 50 %, a rolling restart costs no session, and about one dial for each move.
+//! - At 50 %, a rolling restart costs no session, and about one dial for each client.
 //! - Data arrives over a link of any speed, and is sent once.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::future::join_all;
-use keystead_harness::is_long;
+use keystead_harness::{is_long, seed};
 use tokio::time::{Instant, sleep};
 
 use super::deployment::{Deployment, Health, Login, Topology};
 use super::events::Event;
 use super::{WAN, network, until_spares};
-use crate::simulation::{SETTLE, in_virtual_time, millis, secs};
+use crate::simulation::{SETTLE, in_virtual_time, millis, secs, with_seed};
 use crate::{Endpoint, KeyRange, Kind, Notice, Scan, Watch};
 
 const CLIENTS: usize = 30;
@@ -146,6 +146,28 @@ fn a_rolling_restart_at_half_load_costs_no_session_and_one_dial_per_move() {
         println!("{} dials for {} moves", cost.dials, cost.reconnections);
         assert_eq!(cost.lost_sessions, 0);
         assert!(cost.dials * 10 <= cost.reconnections * 12);
+        assert!(cost.dials * 10 <= CLIENTS * 12);
+    });
+}
+
+#[test]
+fn a_crash_behind_a_load_balancer_costs_a_busy_cluster_no_session() {
+    for seed in (seed()..).take(5) {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::OneAddress, Login::Password, WAN);
+            let crash = Event::LostLeader(Health::Down).happen(&deployment);
+            assert_eq!(recover(&deployment, 80, crash).await.lost_sessions, 0);
+        });
+    }
+}
+
+#[test]
+fn a_rolling_restart_behind_a_grpc_proxy_costs_no_session_and_few_dials() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::GrpcProxy, Login::Certificate, WAN);
+        let cost = recover(&deployment, 30, Event::RollingRestart.happen(&deployment)).await;
+        assert_eq!(cost.lost_sessions, 0);
+        assert!(cost.dials <= CLIENTS / 2, "{} dials", cost.dials);
     });
 }
 
@@ -202,10 +224,10 @@ fn slow_responses_do_not_separate_the_probes_of_a_watch_from_renewals() {
         sleep(SETTLE).await;
         deployment.costs.cpus[0].take_count();
 
-        // Renewals are between 3.7 and 4.03 s apart, and the probes of the spare at least 40 s.
+        // Renewals are between 3 and 3.33 s apart, and the probes of the spare at least 40 s.
         sleep(secs(600)).await;
         let packets = deployment.costs.cpus[0].take_count();
-        assert!((149..=177).contains(&packets), "{packets}");
+        assert!((180..=215).contains(&packets), "{packets}");
     });
 }
 

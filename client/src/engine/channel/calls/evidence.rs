@@ -81,7 +81,11 @@ impl Channel {
 
     /// Sends an empty request. The token may have expired, or be unknown to a member that has
     /// restarted, so it logs in once more if necessary.
-    async fn ask(&self, connection: &Connection, path: &'static str) -> Result<Bytes, Failure> {
+    pub(super) async fn ask(
+        &self,
+        connection: &Connection,
+        path: &'static str,
+    ) -> Result<Bytes, Failure> {
         let mut head = Head::new(path, true);
         let token = self.authorize(&mut head, &mut Attempt::default()).await?;
         match connection.ask(&head).await {

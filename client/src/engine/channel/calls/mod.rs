@@ -5,6 +5,7 @@ pub(super) mod auth;
 mod evidence;
 pub(super) mod login;
 pub(super) mod pacer;
+pub(super) mod proxy_check;
 pub(super) mod status_check;
 pub(super) mod stream;
 pub(super) mod sync;

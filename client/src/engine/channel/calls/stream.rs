@@ -183,6 +183,10 @@ impl<A> Receiver<A> {
         self.0.connection.name()
     }
 
+    pub(super) fn connection(&self) -> &Arc<Connection> {
+        &self.0.connection
+    }
+
     /// Whether all calls since the stream was opened have used its connection.
     pub(crate) fn shares_connection(&self) -> bool {
         self.0.generation.is_some()

@@ -7,6 +7,8 @@
 //!                          │                  ▼    │
 //!   dial and probe ────► Spare ◄───probe──── Suspect
 //! ```
+//!
+//! Behind a load balancer, a new failover also turns a connection whose calls have failed into a spare.
 
 use std::time::Duration;
 
@@ -14,7 +16,10 @@ use tokio::time::Instant;
 
 use super::Policy;
 use super::event::{Action, Closure, Fault, Id, Member, Need, Proof};
-use super::timing::{LATE_RENEWAL_PAUSE, SPARE_PROBATION, STABLE_AGE};
+use super::timing::{
+    LATE_RENEWAL_PAUSE, LONG_SPARE_PROBATION, SPARE_PROBATION, SPARE_PROBATION_WITHOUT_SESSION,
+    STABLE_AGE,
+};
 use crate::engine::channel::endpoint::address::Address;
 use crate::types::backoff::ATTEMPTS;
 
@@ -148,14 +153,15 @@ impl Policy {
         }
     }
 
-    /// Lets a suspect connection that responds go ahead of a spare that does not.
-    /// Check: `calls_use_whichever_open_connection_recovers`.
+    /// Lets a dial, or a suspect connection that responds, go ahead of a spare that does not.
+    /// Checks: `calls_use_whichever_open_connection_recovers`; `a_holder_whose_two_members_hang`.
     pub(super) fn suspect_unanswered_spare(&mut self) {
         if self
             .open
             .first()
             .is_some_and(|it| it.state == State::Spare && it.is_pinged)
         {
+            self.failover.probation_end = None;
             self.set_state(0, SILENT);
             self.rank();
         }
@@ -276,6 +282,10 @@ impl Policy {
 
     pub(super) fn closed(&mut self, index: usize, closure: Closure) {
         let closed = self.close(index, closure.explanation());
+        self.endpoints.update(&closed.address, |it| {
+            it.has_drained = closure == Closure::Retired;
+        });
+
         let has_worked = closed.state == State::Serving || self.now >= closed.since + STABLE_AGE;
         // Checks: `a_rolling_restart_at_half_load`; `frequent_goaways_do_not_prevent_a_spare`.
         if has_worked && !(closure == Closure::Retired && self.is_spare_postponed()) {
@@ -307,6 +317,16 @@ impl Policy {
         closed
     }
 
+    /// Gives the connections whose calls have failed another chance, because a gRPC proxy's connection
+    /// outlives the member behind it. Check: `a_rolling_restart_behind_a_grpc_proxy`.
+    pub(super) fn forget_failed_calls(&mut self) {
+        for index in 0..self.open.len() {
+            if let Some(Fault::Failed | Fault::NoLeader) = self.open[index].fault() {
+                self.set_state(index, State::Spare);
+            }
+        }
+    }
+
     /// What has killed the active connection may have killed the suspect ones too. They must respond
     /// to a ping, or calls would wait on each in turn. A late renewal starts a dial by itself.
     /// Check: `generated`.
@@ -334,7 +354,15 @@ impl Policy {
             &spare.address.clone(),
             "trying this idle connection before any dial",
         );
-        let probation = self.draw_scaled(SPARE_PROBATION);
+        let short = match self.has_session() {
+            true => self.draw_scaled(SPARE_PROBATION),
+            false => self.draw(SPARE_PROBATION_WITHOUT_SESSION),
+        };
+        let probation = match self.has_session() && self.endpoints.may_be_three_members() {
+            true => self.draw_scaled(LONG_SPARE_PROBATION),
+            false => short,
+        };
+        self.failover.pong_deadline = Some(self.now + short.saturating_sub(waited));
         self.failover.probation_end = Some(self.now + probation.saturating_sub(waited));
         self.open_failover_window();
     }

@@ -21,6 +21,9 @@ struct Drawbacks {
     is_other_family: bool,
     /// Check: `the_clients_of_a_failed_member_spread`.
     was_left: bool,
+    /// In a rolling restart, a member that has not drained yet will make the client move again.
+    /// Check: `a_rolling_restart_at_half_load`.
+    may_drain_next: bool,
 }
 
 /// When an address was last dialled in this failover.
@@ -56,6 +59,7 @@ impl Policy {
             dials_in_family: self.endpoints.dials_in_family(address),
             is_other_family: self.endpoints.is_other_family(address),
             was_left: self.failover.left.as_ref() == Some(address),
+            may_drain_next: !record.has_drained,
         }
     }
 }

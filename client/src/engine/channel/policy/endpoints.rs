@@ -36,6 +36,8 @@ pub(super) struct Record {
     /// Why its last dial failed, since the client last connected to any endpoint.
     pub unreachable: Option<Unreachable>,
     pub is_wrong_cluster: bool,
+    /// Its last connection was retired, as by the GOAWAY of a member that stops.
+    pub has_drained: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -138,6 +140,11 @@ impl Endpoints {
     /// sets the rate of attempts, so a wrong guess costs time or handshakes, and excludes no member.
     pub(super) fn may_be_load_balancers(&self) -> bool {
         self.names().count() < SMALLEST_CLUSTER
+    }
+
+    /// A guess whether the members of two connections are a majority. It too only sets the rate.
+    pub(super) fn may_be_three_members(&self) -> bool {
+        self.names().count() == SMALLEST_CLUSTER
     }
 
     pub(crate) fn are_all_unreachable(&self) -> bool {

@@ -57,14 +57,24 @@ impl Policy {
         // Check: `a_busy_cluster_recovers`.
         let usual = earliest_delay(remaining) + 2 * round_trip;
 
-        let delay = if self.endpoints.may_be_load_balancers() && !has_alternative {
-            // Several dials may lead to the same silent member. Neither a failover nor a single stall
-            // may use up their time. Check: `a_holder_without_a_spare_gets_past`.
+        let has_tried_alternative = self.is_connected() && self.hedging.is_renewal_late;
+        let may_need_several_dials =
+            self.endpoints.may_be_load_balancers() && (!has_alternative || has_tried_alternative);
+        let has_just_moved =
+            self.is_connected() && !time_until(self.hedging.failover_window_end).is_zero();
+
+        let delay = if may_need_several_dials && has_just_moved {
+            // The member is probably busy with the other clients that have moved, but the dials still
+            // need their time. Check: `a_crash_behind_a_load_balancer`.
+            remaining / 3 + 2 * round_trip
+        } else if may_need_several_dials {
+            // They may lead to the same silent member, so a single stall must not use up their time.
+            // Check: `a_holder_without_a_spare_gets_past`.
             earliest_delay(remaining) + 2 * round_trip.min(previous_round_trip)
         } else if !self.is_connected() {
             // A repetition cannot go anywhere better yet. Check: `bench`, without a quorum.
             usual.max(time_until(self.failover.probation_end))
-        } else if !time_until(self.hedging.failover_window_end).is_zero() {
+        } else if has_just_moved {
             // Check: `bench`, with a crash at the CPU limit.
             latest_delay(remaining)
         } else {

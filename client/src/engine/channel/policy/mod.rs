@@ -91,6 +91,8 @@ struct Failover {
     /// The address of the active connection that has closed last.
     left: Option<Address>,
     probation_end: Option<Instant>,
+    /// The probation of a spare ends at this time already, if a ping of it is unanswered.
+    pong_deadline: Option<Instant>,
     /// Those that have begun, and that the server has not refused.
     handshakes: u32,
     /// Until then, no handshake is repeated.
@@ -209,6 +211,9 @@ impl Policy {
         self.listing.expire();
         for it in &mut self.endpoints.all {
             (it.record.last_dial, it.record.has_accepted) = (None, false);
+        }
+        if self.endpoints.may_be_load_balancers() {
+            self.forget_failed_calls();
         }
     }
 

@@ -10,8 +10,8 @@ use super::Policy;
 use super::connections::State;
 use super::event::{Action, Id, Member, Probe, Proof};
 use super::timing::{
-    FAILED_PROBE_PAUSE, FIRST_SPARE_DELAY, PROBE_TIMEOUT, REBALANCING_INTERVAL,
-    SPARE_PROBE_INTERVAL, SPARE_REPLACEMENT_DELAY, SPARE_RETRY_DELAY, STABLE_AGE,
+    FIRST_SPARE_DELAY, PROBE_TIMEOUT, REBALANCING_INTERVAL, SPARE_PROBE_INTERVAL,
+    SPARE_REPLACEMENT_DELAY, SPARE_RETRY_DELAY, STABLE_AGE,
 };
 use crate::engine::channel::endpoint::address::Address;
 
@@ -153,6 +153,9 @@ impl Policy {
 
     fn give_up(&mut self, id: Id) {
         self.probing.running = None;
+        // The member may be busy with clients that have no connection at all.
+        // Check: `a_busy_cluster_recovers`, in the long run.
+        self.postpone_spare();
         self.cancel_dials(|it| it.id == id);
         if let Some(index) = self.position(id) {
             self.close(index, "closing, because its probe got no response");
@@ -289,7 +292,6 @@ impl Policy {
                 );
             }
             (Probe::Failed, _) => {
-                spare.due = Some(latest(self.now + FAILED_PROBE_PAUSE, spare.due));
                 self.close(index, "closing, because its probe has failed");
             }
         }

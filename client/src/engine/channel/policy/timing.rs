@@ -7,7 +7,7 @@
 //! |-------------------|------------------------------------------------------------------|
 //! | 1.5 s             | The renewal is late, and is repeated on the spare.               |
 //! | 2 s               | If TCP has not acknowledged that, the client dials.              |
-//! | 4 to 4.7 s        | Otherwise [`SPARE_PROBATION`] ends, and the client dials.        |
+//! | 3.5 to 4.2 s      | Otherwise the spare's probation ends, and the client dials.      |
 //! | 5.7 to 6 s        | The session is lost.                                             |
 
 use std::ops::Range;
@@ -41,6 +41,9 @@ pub(super) const SILENCE_MEMORY: Duration = secs(60);
 pub(in crate::engine::channel) const STABLE_AGE: Duration = secs(1);
 /// The backoff starts again if nothing has waited for a connection for this long.
 pub(super) const BACKOFF_RESET: Duration = secs(14);
+/// How long a call waits for a spare that is left from a session, before the client dials.
+/// Check: `a_call_does_not_wait_long_for_the_spare_of_a_former_session`.
+pub(super) const SPARE_PROBATION_WITHOUT_SESSION: Range<Duration> = millis(500)..secs(1);
 
 // Sessions. The durations of this group shrink in proportion to a TTL below `REFERENCE_TTL`.
 
@@ -49,8 +52,12 @@ pub(super) const REFERENCE_TTL: Duration = secs(10);
 /// The longest pause between attempts that cost the members little, such as dials of a closed port.
 pub(crate) const SESSION_RETRY_DELAY: Duration = millis(500);
 /// How long a spare may take to serve before the client dials. It is longer than an election, and
-/// all holders of the failed member arrive at once. Check: `bench`, without a quorum.
-pub(super) const SPARE_PROBATION: Range<Duration> = millis(2500)..millis(3200);
+/// all holders of the failed member arrive at once.
+/// Check: `a_holder_whose_two_members_hang`.
+pub(super) const SPARE_PROBATION: Range<Duration> = secs(2)..millis(2500);
+/// The same if its failure would suggest a lost quorum, in which dials only add load. It does not apply
+/// to a spare that leaves a ping unanswered. Check: `bench`, without a quorum.
+pub(super) const LONG_SPARE_PROBATION: Range<Duration> = millis(2500)..millis(2700);
 /// The same for a new connection to a member. It doubles with each handshake.
 pub(super) const NEW_CONNECTION_PROBATION: Range<Duration> = secs(1)..secs(2);
 /// The pause before a renewal is repeated on a connection that already has a late one.
@@ -83,9 +90,6 @@ pub(super) const FIRST_SPARE_DELAY: Range<Duration> = secs(2)..secs(4);
 /// The pause after the first attempt to find a spare. It doubles with each further one.
 /// Check: `generated`.
 pub(super) const SPARE_RETRY_DELAY: Range<Duration> = secs(1)..secs(2);
-/// The least pause after an attempt that a member has refused. The cause may be a fault that the client
-/// has not noticed yet, and that needs its burst of handshakes. Check: `generated`.
-pub(super) const FAILED_PROBE_PAUSE: Duration = secs(7);
 /// Between the probes of a spare. Proxies commonly close a connection after 50 or 60 idle seconds.
 /// Check: `frequent_goaways_do_not_prevent_a_spare`.
 pub(super) const SPARE_PROBE_INTERVAL: Range<Duration> = secs(40)..secs(48);
