@@ -9,7 +9,7 @@ use futures::future::try_join_all;
 use keystead_client::{Client, Kind, Loss, SessionState};
 use keystead_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
-    LeaseRevokeRequest, LeaseRevokeResponse, ResponseHeader,
+    LeaseRevokeRequest, LeaseRevokeResponse, MemberListResponse, ResponseHeader,
 };
 
 use crate::grpc::framed;
@@ -37,6 +37,11 @@ async fn member(keepalive: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> M
             header: Some(CLUSTER),
         }),
         "LeaseKeepAlive" => keepalive(call),
+        // The header tells the client that this is not etcd's gRPC proxy.
+        "MemberList" => say(&MemberListResponse {
+            header: Some(CLUSTER),
+            members: Vec::new(),
+        }),
         method => unreachable!("a session does not call {method}"),
     })
     .await
@@ -86,6 +91,7 @@ async fn a_session_renews_its_lease_every_third_of_the_ttl() {
         "two intervals of a third, each up to a tenth shorter"
     );
     assert!(session.remaining() <= Duration::from_millis(8_100));
+    assert_eq!(member.asked("MemberList", 1).await.len(), 1);
 }
 
 /// Responds to the first `late` grants after their TTL of a second has passed. Later leases last
