@@ -48,7 +48,17 @@ def main() -> int:
 
     failures: list[str] = []
     print(f"Each cell has: {' / '.join(paths)}\n\n| scenario | {' | '.join(MEASURES)} |\n|---|---|---|---|---|")
-    with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as pool:
+    # Fewer trials run at once if each has a standby too. On an overloaded machine, even etcd's logins time out.
+    for clusters in sorted({it.clusters for it in scenarios}):
+        group = [it for it in scenarios if it.clusters == clusters]
+        failures += run_all(group, max(1, options.jobs // clusters), paths, options)
+    print("", *failures, f"The logs are in {options.results}.", sep="\n")
+    return bool(failures)
+
+
+def run_all(scenarios: list[Scenario], jobs: int, paths: dict[str, Path], options: argparse.Namespace) -> Iterator[str]:
+    """Prints the row of each scenario, and yields the failures."""
+    with ProcessPoolExecutor(jobs, max_tasks_per_child=1) as pool:
 
         def start(scenario: Scenario, number: int) -> Round:
             servers = [it for it in paths if it != "etcd" or scenario.fault.runs_on_etcd]
@@ -58,11 +68,9 @@ def main() -> int:
             further = (start(scenario, it) for it in range(1, TRIALS))
             try:
                 for failure in judge(scenario, first, further, options):
-                    failures.append(f"FAILED {scenario}: {failure}")
+                    yield f"FAILED {scenario}: {failure}"
             except Exception as error:
-                failures.append(f"FAILED {scenario}: {error!r}{error.__cause__ or ''}")
-    print("", *failures, f"The logs are in {options.results}.", sep="\n")
-    return bool(failures)
+                yield f"FAILED {scenario}: {error!r}{error.__cause__ or ''}"
 
 
 def run(scenario: Scenario, number: int, server: str, binary: Path, options: argparse.Namespace) -> Trial:

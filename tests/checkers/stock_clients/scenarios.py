@@ -30,6 +30,10 @@ class Scenario(NamedTuple):
         return self.fault in (Hung, Lagging, Partitioned) and not self.prefers_failover
 
     @property
+    def clusters(self) -> int:
+        return 2 if issubclass(self.fault, faults.Demoted) else 1
+
+    @property
     def must_move_clients(self) -> bool:
         """Whether a running member cannot serve for long, while others can."""
         return self.secs == LASTING_SECS and self.target != "all" and self.fault not in (Frozen, Killed)
