@@ -31,6 +31,7 @@ class Scenario(NamedTuple):
 
     @property
     def clusters(self) -> int:
+        """How many clusters a trial starts: the primary, and in a switchover also a standby."""
         return 2 if issubclass(self.fault, faults.Demoted) else 1
 
     @property
