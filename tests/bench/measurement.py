@@ -270,12 +270,14 @@ class Measurement:
         return done.stdout
 
 
-def costs(servers: list[Measurement], options: argparse.Namespace) -> Columns:
-    """The selected CPU times. The servers take turns within each row, because the machine's speed drifts."""
+def costs(servers: list[Measurement], options: argparse.Namespace, *, concurrently: bool = False) -> Columns:
+    """The selected CPU times. Each row has rounds of its own, because the machine's speed drifts."""
     by_name = {server.name: server for server in servers}
 
     def row(workload: Workload) -> Columns:
-        return in_rounds(options.rounds, by_name, lambda name: [by_name[name].cost(workload)])
+        return in_rounds(
+            options.rounds, by_name, lambda name: [by_name[name].cost(workload)], concurrently=concurrently
+        )
 
     rows = [row(workload) for workload in selected_workloads(options)]
     return {name: [figure for cells in rows for figure in cells[name]] for name in by_name}

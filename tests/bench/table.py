@@ -5,6 +5,7 @@ import math
 import statistics
 import sys
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 # A larger ratio says more about the workload's size than about the servers.
@@ -43,12 +44,25 @@ def collect(column: str, figures: Iterable[Figure]) -> list[Figure]:
     return collected
 
 
-def in_rounds(rounds: int, names: Iterable[str], measure: Callable[[str], Iterable[Figure]]) -> Columns:
-    """The medians of each column. Columns take turns, so that changes of the machine's speed affect all of them."""
+def in_rounds(
+    rounds: int, names: Iterable[str], measure: Callable[[str], Iterable[Figure]], *, concurrently: bool = False
+) -> Columns:
+    """The medians of each column. Columns take turns, so that changes of the machine's speed affect all of them.
+
+    Measuring them `concurrently` also cancels changes within a round, but they then compete for the CPU and the disk.
+    """
     measured: dict[str, list[list[Figure]]] = {name: [] for name in names}
+
+    def add_round(name: str) -> None:
+        measured[name].append(collect(name, measure(name)))
+
     for _ in range(rounds):
-        for name, runs in measured.items():
-            runs.append(collect(name, measure(name)))
+        if concurrently:
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(add_round, measured))
+        else:
+            for name in measured:
+                add_round(name)
     return {name: [median(row) for row in zip(*runs, strict=True)] for name, runs in measured.items()}
 
 
@@ -83,12 +97,18 @@ def ratio(peer: Figure, ours: Figure) -> str:
 
 
 def change(before: Figure, after: Figure) -> str:
-    return f"{(after.value / before.value - 1) * 100:+.1f} %"
+    """The mean of the changes in the single rounds."""
+    return f"{statistics.mean(percentages(before, after)):+.1f} %"
 
 
 def noise(before: Figure, after: Figure) -> str:
-    """Twice the standard error of the changes in the single rounds."""
-    ratios = [new / old for old, new in zip(before.rounds, after.rounds, strict=True)]
-    if len(ratios) < 2:
+    """Twice the standard error of `change`."""
+    changes = percentages(before, after)
+    if len(changes) < 2:
         return ""
-    return f"±{2 * statistics.stdev(ratios) / math.sqrt(len(ratios)) * 100:.1f} %"
+    return f"±{2 * statistics.stdev(changes) / math.sqrt(len(changes)):.1f} %"
+
+
+def percentages(before: Figure, after: Figure) -> list[float]:
+    """The change in each round."""
+    return [(new / old - 1) * 100 for old, new in zip(before.rounds, after.rounds, strict=True)]
