@@ -39,7 +39,8 @@ def collect(column: str, figures: Iterable[Figure]) -> list[Figure]:
     """Shows each figure as soon as it is measured, because the table comes minutes later."""
     collected = []
     for figure in figures:
-        print(f"{column}: {figure.title}: {figure}", file=sys.stderr, flush=True)
+        # A single write keeps the lines of concurrent columns apart.
+        sys.stderr.write(f"{column}: {figure.title}: {figure}\n")
         collected.append(figure)
     return collected
 
