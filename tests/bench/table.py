@@ -39,7 +39,7 @@ def collect(column: str, figures: Iterable[Figure]) -> list[Figure]:
     """Shows each figure as soon as it is measured, because the table comes minutes later."""
     collected = []
     for figure in figures:
-        # A single write keeps the lines of concurrent columns apart.
+        # Unlike print, this writes the text and its newline together, so lines from different threads do not mix.
         sys.stderr.write(f"{column}: {figure.title}: {figure}\n")
         collected.append(figure)
     return collected
