@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 
 use super::blocks::{BlockHasher, Blocks, RowsHash};
 use super::hash_bytes::BUCKET;
-use crate::lmdb::env::Snapshot;
+use crate::lmdb::snapshot::Snapshot;
 use crate::pacing::read_cost;
 use crate::{HashKv, ReadError, Revision};
 

@@ -11,7 +11,8 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::env::{EnvNumber, Environment, Snapshot};
+use super::env::{EnvNumber, Environment};
+use super::snapshot::Snapshot;
 use crate::{ReadError, StorageError};
 
 /// The pages that any commit replaces: the paths to its leaves, and the list of free pages.

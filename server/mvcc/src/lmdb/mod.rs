@@ -6,5 +6,7 @@ pub(crate) mod long_read;
 pub(crate) mod page_cache;
 pub(crate) mod page_tree;
 pub(crate) mod read_ahead;
+pub(crate) mod snapshot;
 pub(crate) mod store_dir;
 pub(crate) mod truncation;
+pub(crate) mod write_txn;

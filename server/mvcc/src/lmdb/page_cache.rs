@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::env::Snapshot;
 use super::read_ahead::{self, has_waited};
+use super::snapshot::Snapshot;
 use crate::{ReadError, Revision, Row, StorageError};
 
 /// A cold store becomes warm after this many rows were read without a wait.

@@ -15,8 +15,8 @@ use super::checkpoint_state::Checkpoints;
 use crate::counters::AtomicCounters;
 use crate::hashing::compaction_hash::{CompactionHash, HashedRows};
 use crate::lmdb::durable_state::DurableState;
-use crate::lmdb::env::EnvNumber;
-use crate::lmdb::env::{Environment, WriteTxn};
+use crate::lmdb::env::{EnvNumber, Environment};
+use crate::lmdb::write_txn::WriteTxn;
 use crate::shared::{SealedEntry, Shared};
 use crate::{FlushError, Revision, Row, StorageError};
 
