@@ -12,6 +12,7 @@ mod cgroup;
 mod clock;
 mod files;
 mod locked_pages;
+mod map_faults;
 mod memory;
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
 #[cfg_attr(target_os = "macos", path = "macos.rs")]
@@ -28,6 +29,7 @@ pub use files::{
     reserve, sync_all, sync_data, sync_dir,
 };
 pub use locked_pages::LockedPages;
+pub use map_faults::MapFaults;
 pub use memory::{
     has_thread_ended, limit_heaps, memory_bytes, reuse_freed_memory, trim_heap_of_thread,
     trim_heaps, trim_heaps_of_ended_threads,
