@@ -22,6 +22,7 @@ use crate::lmdb::snapshot::Snapshot;
 use crate::lmdb::store_dir::{self, Pointer};
 use crate::lmdb::truncation;
 use crate::recent_rows::RecentRows;
+use crate::remedy::REMEDY;
 use crate::shared::{Shared, StoreState};
 use crate::writing::checkpoint;
 use crate::writing::checkpoint_state::Checkpoints;
@@ -50,14 +51,12 @@ pub struct Opened {
 pub enum OpenError {
     /// The directory contains other files, or a store without its `CURRENT` file.
     #[error(
-        "{0} is not a Keystead store: it has no file CURRENT. Specify an empty directory, or restore the file: it \
-         contains the name of the store's active env- directory"
+        "{0} is not a Keystead store, or a damaged one: it has no file CURRENT. Specify an empty directory, or restore \
+         the file: it contains the name of the store's active env- directory"
     )]
     NotAStore(PathBuf),
     /// `CURRENT` names a directory that does not exist.
-    #[error(
-        "{0} does not refer to an existing directory. Restore the member's data from a snapshot or its peers"
-    )]
+    #[error("{0} is damaged: it does not refer to an existing directory. {REMEDY}")]
     BrokenPointer(PathBuf),
     /// A newer version of Keystead wrote the store.
     #[error(
@@ -70,14 +69,10 @@ pub enum OpenError {
         found: u32,
     },
     /// The record of the durable state is damaged.
-    #[error(
-        "the record of the durable state in {0} is damaged. Restore the member's data from a snapshot or its peers"
-    )]
+    #[error("the record of the durable state in {0} is damaged. {REMEDY}")]
     CorruptMeta(PathBuf),
     /// A row of the history is damaged.
-    #[error(
-        "the store in {dir} is damaged: {damage}. Restore the member's data from a snapshot or its peers"
-    )]
+    #[error("the store in {dir} is damaged: {damage}")]
     CorruptRow {
         /// The store.
         dir: PathBuf,
@@ -139,17 +134,20 @@ impl Store {
         Ok(opened)
     }
 
-    /// Checks that the small tables have all their entries, which a read of one table cannot tell.
+    /// Checks that the small tables have all their entries. A mismatch is only noted: see
+    /// [`has_mismatch`](Self::has_mismatch).
     ///
     /// # Errors
     /// [`OpenError::Storage`].
     pub fn check_tables(&self) -> Result<(), OpenError> {
         let snapshot = self.0.state.read().env.snapshot();
-        let walked = snapshot.and_then(|it| it.walk_tables(|_, _| Ok(())));
-        walked.map_err(|error| OpenError::Storage {
-            dir: self.dir().to_owned(),
-            error,
-        })
+        match snapshot.and_then(|it| it.walk_tables(|_, _| Ok(()))) {
+            Ok(()) | Err(StorageError::Mismatch(_)) => Ok(()),
+            Err(error) => Err(OpenError::Storage {
+                dir: self.dir().to_owned(),
+                error,
+            }),
+        }
     }
 
     /// The directory in which the store was opened.
@@ -180,7 +178,7 @@ fn read_durable_state(dir: &Path, snapshot: &Snapshot) -> Result<DurableState, O
     };
     match snapshot.durable() {
         Ok(Some(durable)) => Ok(durable),
-        Ok(None) if snapshot.rows().map_err(failed)? == 0 => Ok(DurableState::empty()),
+        Ok(None) if snapshot.is_empty().map_err(failed)? => Ok(DurableState::empty()),
         Ok(None) | Err(DurableError::Damaged) => Err(OpenError::CorruptMeta(dir.to_owned())),
         Err(DurableError::Newer(found)) => Err(OpenError::NewerFormat {
             dir: dir.to_owned(),
@@ -209,7 +207,7 @@ pub(crate) fn build_index(
         .and_then(|dir| checkpoint::read(dir, durable))
         .unwrap_or_else(|| (Index::new(), 0));
     let (mut last, mut rows) = (None, 0);
-    snapshot.walk(
+    let walked = snapshot.walk(
         Revision::new(cut + 1, 0),
         durable.revision,
         |revision, header, payload| {
@@ -227,7 +225,8 @@ pub(crate) fn build_index(
             rows += 1;
             Ok(true)
         },
-    )?;
+    );
+    walked.or_else(ReadError::unless_mismatch)?;
     // Compaction always keeps a row of the newest revision. A history that ends earlier has lost
     // rows.
     let newest = last.unwrap_or(cut).max(DurableState::empty().revision);

@@ -1,6 +1,8 @@
 //! The store's limits. Every queue, batch and step has one. Tests set them so low that each is
 //! reached.
 
+use std::path::PathBuf;
+
 /// The store's limits.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -37,6 +39,9 @@ pub struct Options {
     /// A cap on the chunks that have no option of their own, whether they count keys, rows or
     /// bytes. Tests lower it, so that a few keys cross every boundary. It must not be 0.
     pub chunk_size_max: usize,
+    /// The empty file that the store creates when damage is about to end the process: after a crash
+    /// in LMDB, or before it returns [`FlushError::Storage`](crate::FlushError).
+    pub damage_marker: Option<PathBuf>,
 }
 
 const GIB: u64 = 1 << 30;
@@ -55,6 +60,7 @@ impl Default for Options {
             checkpoint_min_rows: 50_000,
             checkpoint_step_bytes: 4 << 20,
             chunk_size_max: usize::MAX,
+            damage_marker: None,
         }
     }
 }

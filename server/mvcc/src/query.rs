@@ -1,6 +1,6 @@
 //! The queries of the store, their results and their errors.
 
-use crate::{DamagedRow, Meta, Row, StorageError};
+use crate::{DamagedRow, Meta, Revision, Row, StorageError};
 
 /// A read of a key or a range at one revision.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,6 +74,36 @@ pub enum ReadError {
     /// LMDB or the file system failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
+}
+
+impl ReadError {
+    /// Whether the stored data are at fault, so that a restart would meet the error again.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Corrupt(_) => true,
+            Self::Storage(error) => error.is_damage(),
+            Self::Compacted | Self::Future => false,
+        }
+    }
+
+    /// Drops a mismatch, which the store has noted. For work that must go on even if the manifest
+    /// is wrong on all members: the start, and compaction.
+    pub(crate) fn unless_mismatch(self) -> Result<(), Self> {
+        match self {
+            Self::Storage(StorageError::Mismatch(_)) => Ok(()),
+            other => Err(other),
+        }
+    }
+}
+
+impl StorageError {
+    /// The error of an access to a row. A damaged page is then the same as a wrong checksum.
+    pub(crate) fn of_row(self, revision: Revision) -> ReadError {
+        match self {
+            Self::DamagedPage(_) => DamagedRow { revision }.into(),
+            other => other.into(),
+        }
+    }
 }
 
 /// The metadata of the version that a row wrote. The row must not be a tombstone.

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use keystead_checksum::{crc32c, crc32c_append};
 
+use crate::remedy::REMEDY;
 use crate::{Revision, Stamp};
 
 const TOMBSTONE: u8 = 1;
@@ -38,7 +39,7 @@ pub struct Row {
 
 /// The stored bytes of a revision are not the row that was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the row of revision {revision} is damaged")]
+#[error("the row of revision {revision} is damaged. {REMEDY}")]
 pub struct DamagedRow {
     /// The revision that was read.
     pub revision: Revision,
@@ -67,8 +68,8 @@ impl Row {
     }
 
     /// Encodes what precedes the payload in the row's stored value into `out`, which is cleared
-    /// first.
-    pub(crate) fn encode_header(&self, out: &mut Vec<u8>) {
+    /// first. Returns the row's checksum.
+    pub(crate) fn encode_header(&self, out: &mut Vec<u8>) -> u32 {
         out.clear();
         let previous = if self.previous.is_some() {
             HAS_PREVIOUS
@@ -88,6 +89,7 @@ impl Row {
         let crc = checksum(self.revision, out[0], &out[HEADER_BYTES..]);
         let crc = crc32c_append(crc, &self.payload);
         out[1..HEADER_BYTES].copy_from_slice(&crc.to_be_bytes());
+        crc
     }
 
     /// Decodes the stored value of `revision`, checks its checksum and copies its payload.
@@ -133,6 +135,36 @@ impl<'a> Header<'a> {
         }
         Ok((header, body))
     }
+}
+
+/// A verified row in LMDB's map.
+#[derive(Clone, Copy)]
+pub(crate) struct StoredRow<'a> {
+    pub revision: Revision,
+    pub header: Header<'a>,
+    pub payload: &'a [u8],
+    pub checksum: u32,
+    /// The size of the stored value.
+    pub size_bytes: usize,
+}
+
+impl<'a> StoredRow<'a> {
+    pub(crate) fn decode(revision: Revision, value: &'a [u8]) -> Result<Self, DamagedRow> {
+        let (header, payload) = Header::decode(revision, value)?;
+        Ok(Self {
+            revision,
+            header,
+            payload,
+            checksum: stored_checksum(value),
+            size_bytes: value.len(),
+        })
+    }
+}
+
+/// The checksum in a row's stored value, which is not verified.
+pub(crate) fn stored_checksum(value: &[u8]) -> u32 {
+    let header = value.first_chunk::<HEADER_BYTES>();
+    header.map_or(0, |[_, crc @ ..]| u32::from_be_bytes(*crc))
 }
 
 /// The encoded revision. Its byte order is the order of revisions.

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use heed::MdbError;
 
+use crate::remedy::REMEDY;
+
 /// An error of LMDB or the file system.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -25,31 +27,46 @@ pub enum StorageError {
     /// LMDB reported an error.
     #[error("LMDB: {0}")]
     Lmdb(String),
-    /// LMDB found a page that does not fit into its tree.
-    #[error(
-        "a page of the store is damaged ({0}). Restore the member's data from a snapshot or its peers"
-    )]
+    /// A page is malformed or outdated, or does not fit into its tree.
+    #[error("a page of the store is damaged ({0}). {REMEDY}")]
     DamagedPage(String),
     /// The data file lacks pages that are in use.
-    #[error(
-        "{file} is truncated: it ends after {size_bytes} bytes. Restore the member's data from a snapshot or its peers"
-    )]
+    #[error("{file} is truncated: it ends after {size_bytes} bytes. {REMEDY}")]
     Truncated {
         /// The data file.
         file: PathBuf,
         /// Its size.
         size_bytes: u64,
     },
+    /// The data file does not exist.
+    #[error("the store is damaged: {0} is missing. {REMEDY}")]
+    Missing(PathBuf),
+    /// Only the manifest shows that rows or table entries are missing or outdated. The field says
+    /// which. See [`Store::has_mismatch`](crate::Store::has_mismatch).
+    #[error("the store is damaged: {0} differ from its manifest. {REMEDY}")]
+    Mismatch(String),
     /// An entry of a small table is damaged.
-    #[error(
-        "an entry of table {table} in {dir} is damaged. Restore the member's data from a snapshot or its peers"
-    )]
+    #[error("an entry of table {table} in {dir} is damaged. {REMEDY}")]
     DamagedTable {
         /// The environment's directory.
         dir: PathBuf,
         /// The table's number.
         table: u8,
     },
+}
+
+impl StorageError {
+    /// Whether the stored data are at fault, so that a restart would meet the error again.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::DamagedPage(_)
+            | Self::Truncated { .. }
+            | Self::Missing(_)
+            | Self::Mismatch(_)
+            | Self::DamagedTable { .. } => true,
+            Self::Full | Self::Io(_) | Self::AddressSpace(_) | Self::Lmdb(_) => false,
+        }
+    }
 }
 
 impl From<heed::Error> for StorageError {
@@ -62,6 +79,9 @@ impl From<heed::Error> for StorageError {
                 | MdbError::PageNotFound
                 | MdbError::Invalid
                 | MdbError::Incompatible
+                | MdbError::VersionMismatch
+                | MdbError::MapResized
+                | MdbError::BadDbi
                 | MdbError::BadTxn
                 | MdbError::CursorFull),
             ) => Self::DamagedPage(cause.to_string()),

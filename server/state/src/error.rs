@@ -41,13 +41,7 @@ pub enum Fatal {
 impl Fatal {
     /// Whether the cause is damage in this member's store, which a restart would meet again.
     pub fn is_damage(&self) -> bool {
-        use keystead_mvcc::StorageError::{DamagedPage, DamagedTable};
-        matches!(
-            self,
-            Self::Read(
-                ReadError::Corrupt(_) | ReadError::Storage(DamagedPage(_) | DamagedTable { .. })
-            )
-        )
+        matches!(self, Self::Read(error) if error.is_damage())
     }
 }
 

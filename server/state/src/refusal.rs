@@ -179,7 +179,7 @@ pub enum Refusal {
     /// The alarm NOSPACE is raised. Compact, defragment, then disarm it.
     #[error("the store's quota is used up")]
     NoSpace,
-    /// The alarm CORRUPT is raised. A member's data must be replaced.
+    /// The alarm CORRUPT is raised, or this member's store is damaged. A member must be replaced.
     #[error("the cluster's data is corrupt")]
     Corrupt,
     /// A stored row of this member is damaged. Its data must be replaced.
@@ -284,6 +284,7 @@ impl From<ReadError> for Refusal {
             ReadError::Compacted => Self::Compacted,
             ReadError::Future => Self::FutureRevision,
             ReadError::Corrupt(damage) => Self::DamagedRow(damage.revision),
+            ReadError::Storage(error) if error.is_damage() => Self::Corrupt,
             ReadError::Storage(error) => Self::Storage(error.to_string().into()),
         }
     }

@@ -41,6 +41,8 @@ declare! {
     AcknowledgeEarly,
     /// The applied id is committed in its own transaction, before the rows that belong to it.
     SeparateAppliedId,
+    /// A compaction removes a row from the store, but not from its manifest.
+    ForgetRemovedRow,
     /// The log is purged up to the applied entry, although the store has not flushed it yet.
     PurgeTooFar,
     /// A watcher that has just caught up misses the next revision.

@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::long_read::LongRead;
-use crate::{ReadError, Revision, Row, StorageError, Store, Table};
+use crate::lmdb::snapshot::Snapshot;
+use crate::{ReadError, Revision, Row, Store, Table};
 
 /// The state that an export contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,9 +50,30 @@ impl Store {
     /// Begins an export of the durable state. Flush first if it must contain every applied entry.
     ///
     /// # Errors
-    /// [`ReadError::Storage`], and [`ReadError::Compacted`] as for [`Export::rows`].
+    /// [`ReadError::Storage`], also if the store [has a mismatch](Self::has_mismatch).
+    /// [`ReadError::Compacted`] as for [`Export::rows`].
     pub fn export(&self) -> Result<Export, ReadError> {
-        let mut read = self.0.long_reads.begin(&self.0.state.read().env)?;
+        let state = self.0.state.read();
+        state.env.check_fit_for_copy()?;
+        let read = self.0.long_reads.begin(&state.env)?;
+        drop(state);
+        Export::begin(read)
+    }
+
+    /// Like [`export`](Self::export), but of whatever is there: rows and table entries may be missing
+    /// or outdated. A wrong checksum is still an error.
+    ///
+    /// # Errors
+    /// [`ReadError::Storage`], and [`ReadError::Compacted`] as for [`Export::rows`].
+    pub fn salvage(&self) -> Result<Export, ReadError> {
+        let (reads, prepare) = (&self.0.long_reads, Snapshot::without_comparison);
+        let read = reads.begin_with(&self.0.state.read().env, prepare)?;
+        Export::begin(read)
+    }
+}
+
+impl Export {
+    fn begin(mut read: LongRead) -> Result<Self, ReadError> {
         let mut tables = Vec::new();
         let durable = read.step(|snapshot| {
             snapshot.walk_tables(|key, value| {
@@ -64,7 +86,7 @@ impl Store {
                 }
                 Ok(())
             })?;
-            Ok(snapshot.durable().map_err(StorageError::from)?)
+            Ok(snapshot.durable()?)
         })?;
         let durable = durable.unwrap_or_else(DurableState::empty);
         let cut = Cut {
@@ -81,9 +103,7 @@ impl Store {
             next: Revision::new(0, 0),
         })
     }
-}
 
-impl Export {
     /// The state that the export contains.
     pub fn cut(&self) -> &Cut {
         &self.cut

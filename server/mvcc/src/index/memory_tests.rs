@@ -23,7 +23,7 @@ fn measure(keys: u64, stride: u64, suffix_bytes: usize) -> [[usize; 3]; 3] {
     let mut checkpoint = Checkpoint::new(index.newest(), &Options::default());
     let mut stream = Vec::new();
     while checkpoint.step(&index, &mut stream) {}
-    let (loaded, _) = read_checkpoint(&mut &stream[..], -1).expect("just written");
+    let (loaded, _) = read_checkpoint(&mut &stream[..], -1, i64::MAX).expect("just written");
 
     for number in numbers.filter(|it| it % 16 != 0) {
         index.delete(&key(number), next(&index));

@@ -224,7 +224,8 @@ fn restarted<const F: usize>(model: &Model, index: &KeyIndex<F>, percent: i64) -
     let mut checkpoint = Checkpoint::new(checkpoint_revision, &options);
     while checkpoint.step(index, &mut stream) {}
     let (mut index, read_revision) =
-        read_checkpoint::<F>(&mut stream.as_slice(), model.compacted).expect("just written");
+        read_checkpoint::<F>(&mut stream.as_slice(), model.compacted, i64::MAX)
+            .expect("just written");
     assert_eq!(read_revision, checkpoint_revision);
     let mut rows = Vec::new();
     for (key, versions) in &model.keys {

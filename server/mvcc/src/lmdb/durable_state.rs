@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use keystead_checksum::crc32c;
 
-use crate::{Revision, StorageError};
+use crate::{ReadError, Revision, StorageError};
 
 /// The version of the stored format that this code writes and reads.
 pub(crate) const FORMAT: u32 = 1;
@@ -46,8 +46,14 @@ impl From<DurableError> for StorageError {
     fn from(error: DurableError) -> Self {
         match error {
             DurableError::Storage(error) => error,
-            other => Self::Lmdb(format!("the record of the durable state: {other}")),
+            other => Self::DamagedPage(format!("the record of the durable state: {other}")),
         }
+    }
+}
+
+impl From<DurableError> for ReadError {
+    fn from(error: DurableError) -> Self {
+        StorageError::from(error).into()
     }
 }
 

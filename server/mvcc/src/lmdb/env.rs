@@ -11,18 +11,18 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use heed::{CommitOrAbort, EnvFlags, EnvOpenOptions, FlagSetMode, WithoutTls};
 use keystead_atomic_file::PRIVATE;
-use keystead_checksum::{crc32c, crc32c_append};
-use keystead_platform as platform;
+use keystead_platform::{self as platform, MapFaults};
 
-use crate::pacing;
-use crate::{DamagedRow, Options, ReadError, Revision, StorageError};
+use super::page::Pages;
+use super::roots::{HISTORY, META, MetaPage, Roots, TABLES};
+use crate::remedy::REMEDY;
+use crate::{Options, StorageError, pacing};
 
-type Database = heed::Database<'static, heed::types::Bytes, heed::types::Bytes>;
+type Database<'e> = heed::Database<'e, heed::types::Bytes, heed::types::Bytes>;
 
 const ENV_PREFIX: &str = "env-";
 /// LMDB's name for the data file.
@@ -32,8 +32,8 @@ pub(crate) const DATA_FILE: &str = "data.mdb";
 const READER_TABLE_FILE: &str = "lock.mdb";
 const READER_SLOT_BYTES: u64 = 64;
 const READER_TABLE_HEADER_BYTES: u64 = 1024;
-pub(super) const HISTORY: &str = "history";
-pub(super) const DURABLE_KEY: &[u8] = b"durable";
+/// An empty file, which says that the environment was found to differ from its manifest.
+const MISMATCH_FILE: &str = "MISMATCH";
 
 /// Allocates disk space for LMDB's table of readers. LMDB writes it through a memory map, where a
 /// full disk would kill the process with SIGBUS.
@@ -78,12 +78,12 @@ impl EnvNumber {
 /// An open environment. A retired environment removes its directory when its last user drops it.
 pub(crate) struct Environment {
     pub(super) env: heed::Env<WithoutTls>,
-    pub(super) history: Database,
-    pub(super) tables: Database,
-    pub(super) meta: Database,
+    pub(super) history: Database<'static>,
+    pub(super) tables: Database<'static>,
+    pub(super) meta: Database<'static>,
     /// LMDB's unnamed database, which describes the others.
-    pub(super) catalog: Database,
-    /// The data file, only for reading ahead.
+    pub(super) catalog: Database<'static>,
+    /// The data file, for reading ahead and for checks of pages.
     pub(super) file: File,
     /// Every transaction begins by reading LMDB's two meta pages, while its thread holds the
     /// store's lock. If one came from the disk, the writer would wait too, and all readers behind
@@ -97,6 +97,17 @@ pub(crate) struct Environment {
     retired: AtomicBool,
     /// How many reads have found damage.
     damaged_reads: AtomicU64,
+    has_mismatch: AtomicBool,
+    /// The address at which LMDB has mapped the file.
+    map_start: usize,
+    /// A size that the file has reached.
+    known_file_bytes: AtomicU64,
+    faults: MapFaults,
+    damage_marker: Option<PathBuf>,
+    /// The last commit before the file was opened.
+    inherited_txn_id: u64,
+    /// Whether that commit is known to have a manifest.
+    inherited_manifest: AtomicBool,
 }
 
 impl Environment {
@@ -130,9 +141,9 @@ impl Environment {
         let (history, tables, meta, catalog) = env
             .create_databases_and_commit(txn, |opener, txn| {
                 let history = opener.create_database(txn, Some(HISTORY))?;
-                let tables = opener.create_database(txn, Some("tables"))?;
-                let meta = opener.create_database(txn, Some("meta"))?;
-                let catalog = opener.create_database(txn, None)?;
+                let tables = opener.create_database(txn, Some(TABLES))?;
+                let meta = opener.create_database(txn, Some(META))?;
+                let catalog: Database<'_> = opener.create_database(txn, None)?;
                 let databases = (history, tables, meta, catalog);
                 Ok::<_, heed::Error>(CommitOrAbort::<_, ()>::Commit(databases))
             })?
@@ -140,10 +151,35 @@ impl Environment {
             .expect("the closure always commits");
         // LMDB syncs the file's content, but not its name in the directory.
         sync_dir(&dir)?;
-        let page_bytes: u64 = meta.stat(&*env.read_txn()?)?.page_size.into();
         let file = env.try_clone_inner_file()?;
+        let txn = env.read_txn()?;
+        let page_bytes: u64 = meta.stat(&txn)?.page_size.into();
+        let inherited_txn_id = txn.id() as u64;
+
+        // LMDB does not report the address of its map, but returns keys that lie in it.
+        let pages = Pages {
+            file: &file,
+            page_bytes,
+        };
+        let roots = Roots::read(&file, MetaPage::of(pages, inherited_txn_id)?)?;
+        let (name, _) = catalog.first(&txn)?.expect("the catalog has three trees");
+        let map_start = name.as_ptr().addr() - roots.first_name_offset as usize;
+        drop(txn);
+
+        let fault = format!(
+            "the store is damaged: reading {} has crashed the process. {REMEDY}",
+            dir.join(DATA_FILE).display()
+        );
+        let map = map_start..map_start + env.info().map_size;
         Ok(Self {
             _meta_pages: platform::LockedPages::new(&file, 2 * page_bytes as usize).ok(),
+            faults: MapFaults::new(map, &fault, options.damage_marker.as_deref()),
+            damage_marker: options.damage_marker.clone(),
+            has_mismatch: dir.join(MISMATCH_FILE).try_exists()?.into(),
+            map_start,
+            known_file_bytes: AtomicU64::new(0),
+            inherited_txn_id,
+            inherited_manifest: AtomicBool::new(false),
             file,
             catalog,
             env,
@@ -184,38 +220,48 @@ impl Environment {
         self.sync()
     }
 
-    /// Checks the checksum of a table entry and returns its value.
-    pub(super) fn checked_value<'v>(
-        &self,
-        key: &[u8],
-        stored: &'v [u8],
-    ) -> Result<&'v [u8], StorageError> {
-        match stored.split_first_chunk() {
-            Some((crc, value)) if u32::from_be_bytes(*crc) == table_checksum(key, value) => {
-                Ok(value)
-            }
-            _ => Err(self.count_damage(StorageError::DamagedTable {
-                dir: self.dir.clone(),
-                table: key.first().copied().unwrap_or(0),
-            })),
-        }
+    /// Runs code that calls LMDB or reads what it has returned, so that a crash in it is reported as
+    /// damage.
+    pub(super) fn watch<T>(&self, access: impl FnOnce() -> T) -> T {
+        self.faults.watch(access)
     }
 
-    /// Converts an error of LMDB, and counts it if it means damage.
-    pub(super) fn error(&self, error: heed::Error) -> StorageError {
+    /// Refuses a committed key or value whose damaged length reaches beyond the file. Reading it
+    /// would end the process.
+    pub(super) fn in_file<'v>(&self, bytes: &'v [u8]) -> Result<&'v [u8], StorageError> {
+        let offset = bytes.as_ptr().addr().wrapping_sub(self.map_start);
+        let end = offset.saturating_add(bytes.len()) as u64;
+        if end > self.known_file_bytes.load(Ordering::Relaxed) {
+            let file_bytes = self.file.metadata()?.len();
+            self.known_file_bytes.store(file_bytes, Ordering::Relaxed);
+            if end > file_bytes {
+                return Err(self.damaged_page("a value lies outside the file"));
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Whether a release without a manifest may have made this commit.
+    pub(super) fn may_lack_manifest(&self, txn_id: u64) -> bool {
+        txn_id == self.inherited_txn_id && !self.inherited_manifest.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the inherited commit has a manifest, so that its later absence is damage.
+    pub(super) fn expect_manifest(&self) {
+        self.inherited_manifest.store(true, Ordering::Relaxed);
+    }
+
+    /// Converts an error, and counts it if it means damage.
+    pub(super) fn error(&self, error: impl Into<StorageError>) -> StorageError {
         match error.into() {
             damage @ StorageError::DamagedPage(_) => self.count_damage(damage),
             other => other,
         }
     }
 
-    /// Like [`error`](Self::error), for an access to a row. A damaged page is then the same as a
-    /// wrong checksum.
-    pub(super) fn row_error(&self, error: heed::Error, revision: Revision) -> ReadError {
-        match self.error(error) {
-            StorageError::DamagedPage(_) => DamagedRow { revision }.into(),
-            other => other.into(),
-        }
+    /// Counts a damaged page and returns the error for it.
+    pub(crate) fn damaged_page(&self, symptom: &str) -> StorageError {
+        self.count_damage(StorageError::DamagedPage(symptom.to_owned()))
     }
 
     /// The member raises the alarm CORRUPT when the count rises. Repeated damage is logged less and
@@ -227,6 +273,39 @@ impl Environment {
             tracing::error!(%error, file = %file.display(), count, "the store is damaged");
         }
         error
+    }
+
+    /// Creates the marker for damage, before the process ends because of it.
+    pub(crate) fn mark_damaged(&self) {
+        if let Some(marker) = &self.damage_marker {
+            create_marker(marker);
+        }
+    }
+
+    /// Records that `part` differs from the manifest, and returns the error for it. A later start may
+    /// not read that part again, so this also leaves a file.
+    pub(super) fn note_mismatch(&self, part: String) -> StorageError {
+        let error = StorageError::Mismatch(part);
+        if !self.has_mismatch.swap(true, Ordering::Relaxed) {
+            let file = self.dir.join(DATA_FILE);
+            tracing::error!(%error, file = %file.display(), "the store differs from its manifest");
+            create_marker(&self.dir.join(MISMATCH_FILE));
+        }
+        error
+    }
+
+    /// Whether a read has ever found a mismatch.
+    pub(crate) fn has_mismatch(&self) -> bool {
+        self.has_mismatch.load(Ordering::Relaxed)
+    }
+
+    /// Fails after any mismatch. An index that was built from incomplete rows leads to wrong later
+    /// rows, which agree with the manifest.
+    pub(crate) fn check_fit_for_copy(&self) -> Result<(), StorageError> {
+        match self.has_mismatch() {
+            true => Err(StorageError::Mismatch("some of its data".to_owned())),
+            false => Ok(()),
+        }
     }
 
     /// The environment's directory.
@@ -269,18 +348,6 @@ impl Environment {
     pub(crate) fn file_bytes(&self) -> u64 {
         self.file.metadata().map_or(0, |file| file.len())
     }
-
-    /// The size of the data file and of its used pages, in bytes.
-    pub(crate) fn sizes(self: &Arc<Self>) -> Result<(u64, u64), StorageError> {
-        let txn = self.env.read_txn()?;
-        let mut pages = 0;
-        for database in [self.history, self.tables, self.meta] {
-            let stat = database.stat(&txn)?;
-            pages += stat.branch_pages + stat.leaf_pages + stat.overflow_pages;
-        }
-        let in_use = pages as u64 * self.page_bytes;
-        Ok((self.env.real_disk_size()?, in_use))
-    }
 }
 
 /// Removes an environment that is not open and that `CURRENT` does not name.
@@ -299,9 +366,13 @@ fn free_space(dir: &Path) -> bool {
         .unwrap_or(true)
 }
 
-/// LMDB's pages have no checksum, so each table entry has one.
-pub(super) fn table_checksum(key: &[u8], value: &[u8]) -> u32 {
-    crc32c_append(crc32c(key), value)
+fn create_marker(path: &Path) {
+    let mut options = File::options();
+    let created = options.append(true).create(true).mode(PRIVATE).open(path);
+    let synced = created.and_then(|_| platform::sync_dir(path.parent().unwrap_or(path)));
+    if let Err(error) = synced {
+        tracing::warn!(%error, file = %path.display(), "could not record damage for the next start");
+    }
 }
 
 impl Drop for Environment {

@@ -65,6 +65,15 @@ impl LongReads {
     /// Begins a read of the last commit. The caller must hold the store's lock, so that `env` is
     /// not replaced meanwhile.
     pub(crate) fn begin(&self, env: &Arc<Environment>) -> Result<LongRead, StorageError> {
+        self.begin_with(env, |snapshot| snapshot)
+    }
+
+    /// Like [`begin`](Self::begin), with a transaction that `prepare` has changed.
+    pub(crate) fn begin_with(
+        &self,
+        env: &Arc<Environment>,
+        prepare: fn(Snapshot) -> Snapshot,
+    ) -> Result<LongRead, StorageError> {
         let began_at_bytes = self.written_bytes.load(Ordering::Relaxed);
         let slot = Arc::new(Slot {
             env: env.number(),
@@ -72,7 +81,7 @@ impl LongReads {
             written_bytes: self.written_bytes.clone(),
             began_at_bytes,
             stepped_at_bytes: began_at_bytes.into(),
-            txn: Mutex::new(Txn::Idle(env.snapshot()?)),
+            txn: Mutex::new(Txn::Idle(prepare(env.snapshot()?))),
         });
         let mut open = self.open.lock();
         open.retain(|slot| slot.strong_count() > 0);

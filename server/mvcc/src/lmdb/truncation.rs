@@ -4,78 +4,64 @@
 //! An intact file may end before its last page too, because LMDB does not write a page that the
 //! same transaction has freed. So a file counts as truncated only if it lacks a page that is not on
 //! LMDB's free list.
-//!
-//! ```text
-//! meta page   header 16 | magic 4 | unused 20 | tree of the free list 48 | main tree 48 | last page 8 | transaction 8
-//! ```
-//! A file begins with two meta pages, of which the newer counts. The free list's tree begins with
-//! the page size, 4 bytes.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::page_tree::{PageTree, number};
+use super::page::{Pages, Tree, free_pages, malformed};
+use super::roots::{MetaPage, Roots};
 use crate::StorageError;
 
-const MAGIC: u64 = 0xBEEF_C0DE;
-const META_BYTES: usize = 152;
-const FREE_LIST_OFFSET: usize = 40;
-/// LMDB's largest page size.
-const MAX_PAGE_BYTES: u64 = 64 << 10;
+/// Two meta pages of the smallest size that any system uses.
+const MIN_FILE_BYTES: u64 = 8 << 10;
 
-/// Refuses a data file that lacks pages in use. That includes an empty one, which LMDB would take
-/// for a new store.
+/// Refuses a data file that lacks pages in use, or whose roots are damaged. That includes a missing
+/// or empty one, which LMDB would take for a new store.
 pub(crate) fn check(path: &Path) -> Result<(), StorageError> {
-    let file = File::open(path)?;
+    let file = File::open(path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => StorageError::Missing(path.to_owned()),
+        _ => error.into(),
+    })?;
     let size_bytes = file.metadata()?.len();
     let truncated = || StorageError::Truncated {
         file: path.to_owned(),
         size_bytes,
     };
-    let read_meta = |offset| {
-        let mut bytes = [0; META_BYTES];
-        match file.read_exact_at(&mut bytes, offset) {
-            Ok(()) => Meta::decode(bytes)
-                .ok_or_else(|| StorageError::DamagedPage("invalid meta page".to_owned())),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(truncated()),
-            Err(error) => Err(error.into()),
-        }
-    };
-    let first = read_meta(0)?;
-    let second = read_meta(first.page_bytes)?;
-    let meta = std::cmp::max_by_key(second, first, |meta| meta.transaction);
+    if size_bytes < MIN_FILE_BYTES {
+        return Err(truncated());
+    }
+
+    let meta = MetaPage::newest(&file)?;
     let mut missing = size_bytes / meta.page_bytes..=meta.last_page;
-    if missing.is_empty() {
-        return Ok(());
+    if !missing.is_empty() {
+        match free_pages_from(meta.pages(&file), meta.free_list, *missing.start()) {
+            Ok(free) if missing.all(|page| free.contains(&page)) => {}
+            Err(StorageError::Io(error)) => return Err(error.into()),
+            _ => return Err(truncated()),
+        }
     }
-    let free = PageTree::new(&file, meta.page_bytes, &meta.bytes[FREE_LIST_OFFSET..])
-        .and_then(|tree| tree.free_pages_from(*missing.start()));
-    match free {
-        Some(free) if missing.all(|page| free.contains(&page)) => Ok(()),
-        _ => Err(truncated()),
-    }
+    Roots::read(&file, meta).map(drop)
 }
 
-struct Meta {
-    bytes: [u8; META_BYTES],
-    page_bytes: u64,
-    last_page: u64,
-    transaction: u64,
-}
-
-impl Meta {
-    fn decode(bytes: [u8; META_BYTES]) -> Option<Meta> {
-        number(&bytes, 16, 4).filter(|magic| *magic == MAGIC)?;
-        let is_page_size = |size: &u64| size.is_power_of_two() && *size <= MAX_PAGE_BYTES;
-        Some(Meta {
-            page_bytes: number(&bytes, FREE_LIST_OFFSET, 4).filter(is_page_size)?,
-            last_page: number(&bytes, 136, 8)?,
-            transaction: number(&bytes, 144, 8)?,
-            bytes,
-        })
+/// The pages from `first` on that the free list has.
+fn free_pages_from(pages: Pages<'_>, tree: Tree, first: u64) -> Result<HashSet<u64>, StorageError> {
+    let mut level = HashSet::from([tree.root]);
+    for height in (2..=tree.depth).rev() {
+        for branch in std::mem::take(&mut level) {
+            level.extend(pages.read(branch, height)?.nodes().map(|node| node.child()));
+        }
     }
+    let mut free = HashSet::new();
+    for leaf in level {
+        for node in pages.read(leaf, 1)?.nodes() {
+            let list = pages.value(&node)?;
+            let listed = free_pages(&list).ok_or_else(|| malformed(leaf))?;
+            free.extend(listed.filter(|page| *page >= first));
+        }
+    }
+    Ok(free)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use crate::lmdb::long_read::LongRead;
 use crate::pacing::read_cost;
 use crate::row::Header;
 use crate::shared::Shared;
-use crate::{ReadError, Revision, Row, StorageError};
+use crate::{ReadError, Revision, Row};
 
 /// How many small rows one step reads. A read that is ended keeps its pages until the end of its
 /// step.
@@ -59,9 +59,7 @@ impl History {
 
     /// The revision up to which all superseded rows are gone.
     pub(crate) fn physically_compacted(&mut self) -> Result<i64, ReadError> {
-        let durable = self
-            .read
-            .step(|snapshot| Ok(snapshot.durable().map_err(StorageError::from)?))?;
+        let durable = self.read.step(|snapshot| Ok(snapshot.durable()?))?;
         Ok(durable.map_or(-1, |durable| durable.physically_compacted))
     }
 

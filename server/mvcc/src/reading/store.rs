@@ -131,7 +131,7 @@ impl Store {
     }
 
     /// The entries of a small table at the published revision, in key order. Reads the whole table,
-    /// so call it only at start.
+    /// so call it only at start. Afterwards, check for [a mismatch](Self::has_mismatch).
     ///
     /// # Errors
     /// [`ReadError::Storage`].
@@ -195,6 +195,16 @@ impl Store {
             damaged_reads: before.damaged_reads + self.0.state.read().env.damaged_reads(),
             ..before
         }
+    }
+
+    /// Whether rows or table entries were ever found to differ from the manifest, without other proof
+    /// of damage. This outlasts a restart, and ends when an import replaces the store.
+    ///
+    /// A mistake in the manifest would have the same effect, and on all members. So such a store
+    /// still opens, writes and compacts, and its reads of keys may be wrong. It refuses exports and
+    /// defragmentation.
+    pub fn has_mismatch(&self) -> bool {
+        self.0.state.read().env.has_mismatch()
     }
 
     /// How many reads of keys have waited for the disk since the store was opened.

@@ -171,8 +171,14 @@ impl Flusher {
         else {
             return Ok(());
         };
-        waiting.staged.commit()?;
-        self.checkpoints.in_use = waiting.revision;
+        match waiting.staged.commit() {
+            Ok(()) => self.checkpoints.in_use = waiting.revision,
+            // A checkpoint is optional, so the loss of its file must not fail a flush.
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                tracing::warn!("the new checkpoint of the index was removed before it was in use");
+            }
+            Err(error) => return Err(error.into()),
+        }
         Ok(())
     }
 
@@ -211,12 +217,13 @@ impl Flusher {
 }
 
 /// Reads the checkpoint in `dir`. Returns the index and the checkpoint's revision, or `None` if the
-/// file is missing, damaged or too old.
+/// file is missing, damaged, too old or too new.
 pub(crate) fn read(dir: &Path, durable: &DurableState) -> Option<(Index, i64)> {
     let file = File::open(dir.join(INDEX_CHECKPOINT)).ok()?;
     let (index, revision) = read_checkpoint(
         &mut BufReader::with_capacity(BUFFER_BYTES, file),
         durable.compacted,
+        durable.revision,
     )
     .ok()?;
     let usable = revision <= durable.revision && revision >= durable.compaction_cursor.main;

@@ -151,7 +151,7 @@ impl Flusher {
                 Ok(true)
             }
             // The damaged row is reported when it is read. Compaction continues without a hash.
-            Err(ReadError::Corrupt(_)) => {
+            Err(error) if error.is_damage() => {
                 self.hashing = None;
                 Ok(true)
             }
@@ -177,7 +177,7 @@ impl Flusher {
         let mut left = most * READS_PER_REMOVAL;
         let snapshot = self.env().snapshot()?;
         let mut pacer = Pacer::start();
-        snapshot.walk(
+        let walked = snapshot.walk(
             self.durable.compaction_cursor,
             target,
             |revision, header, payload| {
@@ -206,7 +206,10 @@ impl Flusher {
                 }
                 Ok(true)
             },
-        )?;
+        );
+        walked.or_else(ReadError::unless_mismatch)?;
+        // Rows in order share their pages and their sections.
+        found.superseded.sort_unstable();
         Ok(found)
     }
 

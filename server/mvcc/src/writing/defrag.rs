@@ -102,7 +102,7 @@ impl Flusher {
         AtomicCounters::add(&self.shared.counters.defragmentations, 1);
         Ok(Defragmented {
             before_bytes,
-            after_bytes: env.sizes()?.0,
+            after_bytes: env.file_bytes(),
         })
     }
 
@@ -117,8 +117,9 @@ impl Flusher {
         let next = copy_rows(old, new, next, self.shared.options.flush_txn_bytes, || {
             Ok(())
         })?;
+        old.check_fit_for_copy()?;
         let source = old.snapshot()?;
-        // A damaged branch page can hide rows from a walk.
+        // The manifest does not cover uncounted rows.
         if new.snapshot()?.rows()? != source.rows()? {
             return Err(source.damaged(next).into());
         }
@@ -202,6 +203,7 @@ impl Defragment {
         check: impl Fn() -> Result<(), FlushError>,
     ) -> Result<(Arc<Environment>, Revision), FlushError> {
         check()?;
+        self.source.check_fit_for_copy()?;
         let mut next = self.copy_with_pauses(&check)?;
         let env = Arc::new(Environment::open(&self.dir, self.number, &self.options)?);
         for _ in 0..CATCH_UP_ROUNDS {

@@ -171,7 +171,7 @@ impl Flusher {
 
     /// Runs a transaction, and runs it again after an I/O error. LMDB reports a full disk as an I/O
     /// error too, and other files may have been deleted since. It also runs again if it lacked
-    /// space that long reads have kept.
+    /// space that long reads have kept. Damage is marked, because the caller ends the process.
     ///
     /// After a failed sync the kernel may drop the written pages, so a second sync alone would
     /// prove nothing. The retry does not depend on them: no meta page refers to the failed
@@ -187,6 +187,10 @@ impl Flusher {
                 transaction(self)
             }
             Err(FlushError::Full) if self.take_space_from_long_reads() => transaction(self),
+            Err(FlushError::Storage(error)) if error.is_damage() => {
+                self.env().mark_damaged();
+                Err(FlushError::Storage(error))
+            }
             done => done,
         }
     }
@@ -223,6 +227,12 @@ impl Flusher {
         }
 
         let mut txn = env.write_txn()?;
+        if txn
+            .newest()?
+            .is_some_and(|it| it.main > self.durable.revision)
+        {
+            return Err(env.damaged_page("it has a row from the future").into());
+        }
         let rows = self.append_rows(&mut txn, last.revision)?;
         for table in batch.iter().flat_map(|entry| &entry.tables) {
             txn.set(&table.key, table.value.as_deref())?;
@@ -320,7 +330,7 @@ impl Flusher {
     }
 
     pub(crate) fn update_sizes(&self, env: &Arc<Environment>) -> Result<(), StorageError> {
-        let (total, in_use) = env.sizes()?;
+        let (total, in_use) = (env.file_bytes(), env.snapshot()?.used_bytes()?);
         self.shared.total_bytes.store(total, Ordering::Relaxed);
         self.shared.in_use_bytes.store(in_use, Ordering::Relaxed);
         Ok(())

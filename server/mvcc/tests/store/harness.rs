@@ -210,6 +210,11 @@ impl Harness {
     /// Simulates a crash: drops the store and opens it again without the entries that were not
     /// flushed.
     pub fn crash(self) -> Self {
+        self.crash_and(|| {})
+    }
+
+    /// Like [`crash`](Self::crash), and calls `meanwhile` while the store is closed.
+    pub fn crash_and(self, meanwhile: impl FnOnce()) -> Self {
         let Self {
             dir,
             options,
@@ -220,6 +225,7 @@ impl Harness {
             ..
         } = self;
         drop((store, writer, flusher));
+        meanwhile();
         let mut model = sealed.swap_remove(0);
         // It belonged to the flushed entry.
         model.first_compaction = None;
@@ -324,6 +330,7 @@ pub fn check(store: &Store, model: &Model, kept: &[HashKv]) {
             "at revision {revision}"
         );
     }
+    assert_eq!(named(store.scrub(|| true)), Ok(true));
     check_events(store, model);
     check_metas(store, model);
     for table in TABLES {

@@ -3,9 +3,10 @@
 //! A member applies entries that are not synced yet, but the store must never be ahead of the log
 //! on disk. So a flush stops at the lesser of the applied and the synced position. Between flushes,
 //! the thread runs steps of physical compaction, writes checkpoints of the index, starts and
-//! completes defragmentations, and reports how far the log may be purged. Applying entries never
-//! waits for this thread.
+//! completes defragmentations, counts the rows of an earlier release, and reports how far the log
+//! may be purged. Applying entries never waits for this thread.
 
+mod count;
 mod defrag;
 mod defrag_schedule;
 #[cfg(test)]
@@ -169,6 +170,8 @@ struct Task {
     checkpointed: Instant,
     /// When the next step of physical compaction is due; `None` if there is nothing to compact.
     next_step: Option<Instant>,
+    /// When the next rows are due to be counted; `None` if none are left.
+    next_count: Option<Instant>,
     /// When the first step of the current compaction began.
     compacting_since: Option<Instant>,
     /// The position that a flush must reach before the last compaction can begin. A follower may
@@ -232,6 +235,7 @@ impl Task {
             checkpointed: now,
             // The last stop may have interrupted a compaction.
             next_step: Some(now),
+            next_count: Some(now),
             compacting_since: None,
             unsynced_compaction: None,
             defrag: Defrag::new(options.auto_defrag),
@@ -289,10 +293,8 @@ impl Task {
         if self.flusher.is_checkpointing() {
             return Duration::ZERO;
         }
-        let next_flush = self.next_flush();
-        let next = self
-            .next_step
-            .map_or(next_flush, |step| step.min(next_flush));
+        let steps = self.next_step.into_iter().chain(self.next_count);
+        let next = steps.fold(self.next_flush(), Instant::min);
         next.saturating_duration_since(Instant::now())
     }
 
@@ -319,6 +321,7 @@ impl Task {
         if self.next_step.is_some_and(|step| step <= Instant::now()) {
             self.compact_step().await;
         }
+        self.count_if_due();
         if self.flusher.is_checkpointing()
             || self.checkpointed.elapsed() >= self.options.checkpoint_interval
             || self.start_would_be_slow()

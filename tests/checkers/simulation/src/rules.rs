@@ -11,6 +11,7 @@
 //! | term, committed index and applied index never decrease | [`Facts::check_status`], [`Facts::check_applied`] |
 //! | durable votes and entries survive a crash | [`Facts::started`](crate::world) |
 //! | an installed snapshot equals the store of other members | [`Facts::check_snapshot`] |
+//! | each store agrees with its manifest | [`Facts::check_manifest`] |
 //! | the log stays within its limit, whatever its readers do | [`Facts::check_log_size`] |
 //! | a linearizable read sees all writes that were acknowledged before it | `load::read` |
 //! | every acknowledged write is in the history at its revision | [`Facts::check_acked`] |
@@ -308,6 +309,14 @@ impl Facts {
                     "m{at} leads with the voters {in_force:x?}, more than one change away from the applied ones, {applied:x?}"
                 ));
             }
+        }
+    }
+
+    /// Recomputes the sums of a member's manifest. A mistake in them would take all members out.
+    pub fn check_manifest(&mut self, at: usize) {
+        let scrubbed = self.member(at).map(|(_, it)| it.store().scrub(|| true));
+        if let Some(Err(error)) = scrubbed {
+            self.violated(format!("the store of m{at} fails its scrub: {error}"));
         }
     }
 

@@ -25,6 +25,8 @@ use crate::world::{Command, Facts, Host, World};
 const STATUS_INTERVAL_MS: u64 = 20;
 /// The interval between two comparisons of all logs.
 const COMPARE_INTERVAL_MS: u64 = 500;
+/// How often each store is compared with its manifest.
+const SCRUB_INTERVAL_MS: u64 = 2000;
 /// The longest clean stop: the leader transfers its leadership, pending proposals get a response,
 /// and the disk may be slow.
 const STOP_TIMEOUT_MS: u64 = 20_000;
@@ -231,6 +233,9 @@ fn step(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
         for at in facts.up() {
             facts.check_status(at);
             facts.check_log_size(at);
+            if now.is_multiple_of(SCRUB_INTERVAL_MS) {
+                facts.check_manifest(at);
+            }
         }
         if now.is_multiple_of(COMPARE_INTERVAL_MS) {
             facts.compare_logs();

@@ -10,7 +10,7 @@
 //! stream:  head frame, run frames, end frame
 //! head:    1 | format version | revision
 //! run:     2 | entries, keys ascending within and across runs
-//! end:     3 | number of entries
+//! end:     3 | number of entries | newest revision of the index meanwhile      absent up to 0.6.0
 //! entry:   shared | length | the key's rest       shared: bytes in common with the run's key before
 //!          flags u8                               1 tombstone, 2 leased, 4 older versions, 8 first put
 //!          main, as a difference | sub            the difference is to the run's entry before
@@ -19,7 +19,7 @@
 //!          count | count x (main's step back, sub << 1 | tombstone)     when older versions, newest first
 //! ```
 //! Numbers without a stated size are LEB128 varints. Signed ones (the difference, the head's
-//! revision) are zigzag-encoded.
+//! and the end's revisions) are zigzag-encoded.
 
 mod read;
 #[cfg(test)]
@@ -52,6 +52,9 @@ pub enum CheckpointError {
     /// The file is damaged.
     #[error("the index checkpoint is damaged: {0}")]
     Damaged(&'static str),
+    /// The store lacks rows without which the checkpoint's metadata are wrong.
+    #[error("the index checkpoint is newer than the store")]
+    Ahead,
     /// Another version of Keystead wrote the file.
     #[error("the index checkpoint has format version {0}")]
     FormatVersion(u64),

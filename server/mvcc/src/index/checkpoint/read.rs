@@ -14,13 +14,15 @@ use crate::index::bulk_load::Builder;
 use crate::revision::{Meta, Revision, Version};
 
 /// Reads a checkpoint up to its end frame. Returns the index, without the versions that compaction
-/// at `compacted` makes unreadable, and the checkpoint's revision.
+/// at `compacted` makes unreadable, and the checkpoint's revision. `durable` is the newest revision
+/// whose rows the caller can replay.
 ///
 /// # Errors
 /// See [`CheckpointError`].
 pub fn read_checkpoint<const FANOUT: usize>(
     input: &mut dyn Read,
     compacted: i64,
+    durable: i64,
 ) -> Result<(KeyIndex<FANOUT>, i64), CheckpointError> {
     let mut frame = Vec::new();
     let mut builder = Builder::new(compacted);
@@ -30,8 +32,11 @@ pub fn read_checkpoint<const FANOUT: usize>(
         let mut body = read_frame(input, &mut frame)?;
         match body.byte()? {
             RUN => entries += read_run(body, &mut builder)?,
-            END if body.varint()? == entries => return Ok((builder.finish(), checkpoint_revision)),
-            END => return Err(Damaged("the number of entries")),
+            END if body.varint()? != entries => return Err(Damaged("the number of entries")),
+            END if !body.0.is_empty() && unzigzag(body.varint()?) > durable => {
+                return Err(CheckpointError::Ahead);
+            }
+            END => return Ok((builder.finish(), checkpoint_revision)),
             _ => return Err(Damaged("the kind of a frame")),
         }
     }

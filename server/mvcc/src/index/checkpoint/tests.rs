@@ -18,7 +18,7 @@ fn written(index: &Index, checkpoint_revision: i64) -> Vec<u8> {
 }
 
 fn read(stream: &[u8]) -> Result<(Index, i64), CheckpointError> {
-    read_checkpoint(&mut &*stream, -1)
+    read_checkpoint(&mut &*stream, -1, i64::MAX)
 }
 
 /// Keys with every kind of history: one version, many versions, leases, tombstones, revisions above
@@ -128,7 +128,7 @@ fn versions_compacted_since_the_checkpoint_are_not_read_back() {
     index.delete(b"dead", Revision::new(5, 0));
     index.put(b"young", Revision::new(6, 0), 0);
     let stream = written(&index, 6);
-    let (again, _) = read_checkpoint::<64>(&mut &*stream, 6).expect("just written");
+    let (again, _) = read_checkpoint::<64>(&mut &*stream, 6, i64::MAX).expect("just written");
     for key in [&b"dead"[..], b"old", b"young"] {
         index.compact_key(key, 6);
     }

@@ -1,0 +1,69 @@
+//! The scrub: reads the whole data file, so that damage is found before a client needs the data.
+//!
+//! Each step has its own transaction, so a slow scrub keeps no page from being reused.
+
+use std::collections::BTreeSet;
+
+use super::store::Store;
+use crate::lmdb::snapshot::Snapshot;
+use crate::pacing::read_cost;
+use crate::{ReadError, Revision, StorageError, Table};
+
+/// How many small rows one step reads: a megabyte at most.
+const STEP_ROWS: usize = 2048;
+
+impl Store {
+    /// Verifies the small tables and all rows that are durable now. Before each step of up to a
+    /// megabyte it calls `goes_on`, which may pause. Returns false if that has stopped the scrub.
+    ///
+    /// # Errors
+    /// [`ReadError::Corrupt`] and [`ReadError::Storage`], at the first damage.
+    pub fn scrub(&self, mut goes_on: impl FnMut() -> bool) -> Result<bool, ReadError> {
+        let (upto, step_rows) = (self.durable(), self.options().chunk_size(STEP_ROWS));
+        let mut next = Some(Revision::default());
+        while let Some(from) = next {
+            if !goes_on() {
+                return Ok(false);
+            }
+            next = scrub_rows(&self.snapshot()?, from, upto, step_rows)?;
+        }
+        scrub_tables(&self.snapshot()?)?;
+        self.0.state.read().env.check_fit_for_copy()?;
+        Ok(true)
+    }
+
+    fn snapshot(&self) -> Result<Snapshot, StorageError> {
+        self.0.state.read().env.snapshot()
+    }
+}
+
+/// Returns where the next step begins, if one is needed.
+fn scrub_rows(
+    snapshot: &Snapshot,
+    from: Revision,
+    upto: i64,
+    mut rows: usize,
+) -> Result<Option<Revision>, ReadError> {
+    let mut next = from;
+    snapshot.walk(from, upto, |revision, _, payload| {
+        // A walk does not use the keys of branch pages, but the read of a key does.
+        if snapshot.row_bytes(revision)? == 0 {
+            return Err(snapshot.damaged(revision));
+        }
+        next = revision.next();
+        rows = rows.saturating_sub(read_cost(payload));
+        Ok(rows > 0)
+    })?;
+    Ok((rows == 0).then_some(next))
+}
+
+fn scrub_tables(snapshot: &Snapshot) -> Result<(), StorageError> {
+    let mut tables = BTreeSet::new();
+    snapshot.walk_tables(|key, _| {
+        tables.extend(key.first().copied().map(Table));
+        Ok(())
+    })?;
+    tables
+        .into_iter()
+        .try_for_each(|it| snapshot.table(it).map(drop))
+}
