@@ -18,7 +18,7 @@ pub use crate::engine::channel::Pacer;
 pub use crate::engine::channel::http1::HttpDialler;
 use crate::engine::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
 use crate::engine::watch::cancel_reason::reason;
-use crate::maintenance::snapshot::{SavedSnapshot, SnapshotProgress};
+use crate::maintenance::snapshot::{SavedSnapshot, Snapshot, SnapshotProgress};
 use crate::types::backoff::ATTEMPTS;
 use crate::types::error::{Error, Kind, Result};
 
@@ -105,6 +105,26 @@ impl Relay {
 /// See [`Client::at`].
 pub fn client_among(client: &Client, endpoints: Vec<String>) -> Result<Client> {
     client.among(endpoints)
+}
+
+/// Like [`Client::snapshot`], but also from a damaged member. The snapshot may lack data.
+///
+/// # Errors
+/// See [`Client::snapshot`].
+pub async fn salvage(client: &Client) -> Result<Snapshot> {
+    client.snapshot_from(&rpc::SALVAGE).await
+}
+
+/// Saves a snapshot that has begun, as [`Client::save_snapshot`] does.
+///
+/// # Errors
+/// See [`Client::save_snapshot`].
+pub async fn save(
+    snapshot: Snapshot,
+    path: &Path,
+    progress: impl FnMut(SnapshotProgress),
+) -> Result<SavedSnapshot> {
+    snapshot.save(path.to_owned(), progress).await
 }
 
 /// Like [`Client::save_snapshot`], with the times and authors of the revisions if the server has

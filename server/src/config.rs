@@ -93,6 +93,8 @@ pub struct Config {
     pub cluster_token: String,
     /// How often the leader compares the history of all members. None turns the check off.
     pub corrupt_check_interval: Option<Duration>,
+    /// How often the member verifies its whole store. None turns the scrub off.
+    pub scrub_interval: Option<Duration>,
     /// How often the leader compares the hashes that compactions store. None turns the check off.
     pub compact_hash_check_interval: Option<Duration>,
     /// The time between two checkpoints of a lease's remaining time. None turns checkpoints off: a
@@ -341,6 +343,7 @@ impl Default for Config {
             auto_promote: false,
             cluster_token: bootstrap.cluster_token,
             corrupt_check_interval: None,
+            scrub_interval: Some(Duration::from_secs(24 * 60 * 60)),
             compact_hash_check_interval: None,
             lease_checkpoint_interval: None,
             quota_bytes: Some(DEFAULT_QUOTA_BYTES),

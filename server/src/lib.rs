@@ -31,6 +31,7 @@ pub mod net;
 pub mod offline;
 mod replicator;
 mod rpc;
+mod scrub;
 mod service;
 pub mod snapshot;
 pub mod standby;

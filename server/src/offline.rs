@@ -157,7 +157,7 @@ pub fn defragment(dir: &Path) -> Result<Defragmented, OfflineError> {
 ///
 /// # Errors
 /// See [`OfflineError`].
-pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
+pub fn prepare_recovery(config: &Config, allow_damaged: bool) -> Result<Recovery, OfflineError> {
     let dir = &config.data_dir;
     let identity = DataDir::identity(dir)?.ok_or_else(|| OfflineError::NoMember(dir.clone()))?;
     // Opening the directory would remove the marker, by which the first start knows to check the
@@ -175,7 +175,7 @@ pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
         ..placed
     };
     let configured = other_listed_members(&config.bootstrap())?;
-    Ok(Recovery::prepare(consensus, configured)?)
+    Ok(Recovery::prepare(consensus, configured, allow_damaged)?)
 }
 
 /// Runs `work` on the store while the data directory is locked.
@@ -190,6 +190,7 @@ fn with_store<T>(
     let options = Options {
         // The member's quota is in its flags, so the size of the store stands in for it.
         map_bytes: Options::map_for_quota(Some(size_bytes(&store))),
+        damage_marker: Some(Marker::Damaged.path(dir)),
         ..Options::default()
     };
     work(Store::open(&store, &options)?)

@@ -11,6 +11,7 @@
 //! - `conformance`: the same requests to etcd and Keystead, with equal responses.
 //! - `corruption`: members whose data differ from those of the others.
 //! - `crash`: members that are killed under load.
+//! - `damage`: members whose stores are damaged.
 //! - `history`: the times and authors of revisions, undo, export and import.
 //! - `failures`: single faults at critical moments.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
@@ -37,6 +38,7 @@ mod command_line;
 mod conformance;
 mod corruption;
 mod crash;
+mod damage;
 mod failures;
 mod history;
 mod nameserver;

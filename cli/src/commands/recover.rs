@@ -35,6 +35,9 @@ pub struct Recover {
     /// Let clients continue to renew their leases. Only safe if this member has all writes
     #[arg(long)]
     keep_leases: bool,
+    /// Accept a member whose store is damaged. Only for the last copy of the data
+    #[arg(long)]
+    allow_damaged: bool,
     /// Recover the member. Without this, the command only shows what would be discarded
     #[arg(long)]
     yes: bool,
@@ -53,8 +56,8 @@ impl Recover {
             },
         };
         let _owner = OwnerGuard::new(&config.data_dir, config.wal_dir.as_deref());
-        let recovery =
-            offline::prepare_recovery(&config).map_err(|error| failed(explain(&error)))?;
+        let recovery = offline::prepare_recovery(&config, self.allow_damaged)
+            .map_err(|error| failed(explain(&error)))?;
         let sites = self.config_file.as_deref().map(read_standby_source);
         let highest = match sites.transpose().map_err(failed)?.flatten() {
             Some(sites) if recovery.role() == Role::Primary => {
@@ -80,6 +83,12 @@ impl Recover {
             report("  the history of the other cluster that lists this member");
         }
         report_effects(bump_revision, self.keep_leases);
+        if recovery.is_damaged {
+            report(
+                "Warning: this member's store is damaged, and stays so. Save or export what you can after its start, and \
+                 load that into a new cluster.",
+            );
+        }
         if !self.yes {
             return Err(failed(
                 "nothing was changed; run the command again with --yes to recover".to_owned(),

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use keystead_client::{Client, SnapshotProgress};
+use keystead_client::{Snapshot as Download, SnapshotProgress, relay};
 use keystead_config::{parse_urls, read_config_file, read_environment};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Bump, Progress, RestoreError, Restored};
@@ -25,6 +25,7 @@ use crate::output::Printer;
 use crate::output::response::Response;
 use crate::progress_bar::{bytes_bar, with_bar};
 use crate::scratch::{interruptible, with_scratch};
+use crate::terminal::report;
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
 /// the first one.
@@ -44,6 +45,9 @@ pub enum Snapshot {
         /// Name of the file, or - for stdout. The file appears only when the snapshot is complete
         #[arg(value_name = "FILE", num_args = 0..)]
         args: Vec<String>,
+        /// Save what is there even if the member's store lacks data
+        #[arg(long)]
+        allow_damaged: bool,
     },
     Status(Status),
     Restore(Box<Restore>),
@@ -136,7 +140,10 @@ impl Snapshot {
     /// password.
     pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
         match self {
-            Snapshot::Save { args } => save(&args, Context::new(globals).await?).await,
+            Snapshot::Save {
+                args,
+                allow_damaged,
+            } => save(&args, allow_damaged, Context::new(globals).await?).await,
             Snapshot::Status(status) => {
                 status
                     .run(Printer::new(&globals.write_out, globals.hex)?)
@@ -147,7 +154,7 @@ impl Snapshot {
     }
 }
 
-async fn save(args: &[String], context: Context) -> Result<()> {
+async fn save(args: &[String], allow_damaged: bool, context: Context) -> Result<()> {
     let [path] = args else {
         return Err(CommandError::arguments(
             "snapshot save expects one argument <filename>",
@@ -174,9 +181,13 @@ async fn save(args: &[String], context: Context) -> Result<()> {
         bar.set_position(progress.received_bytes);
     };
     let saving = async {
+        let snapshot = match allow_damaged {
+            true => relay::salvage(&client).await?,
+            false => client.snapshot().await?,
+        };
         match path.as_str() {
-            STREAM => save_to_stdout(&client, show).await.map(|()| None),
-            _ => Ok(Some(client.save_snapshot(path, show).await?)),
+            STREAM => save_to_stdout(snapshot, show).await.map(|()| None),
+            _ => Ok(Some(relay::save(snapshot, path.as_ref(), show).await?)),
         }
     };
     let limit = context.explicit_timeout.unwrap_or(Duration::MAX);
@@ -188,7 +199,13 @@ async fn save(args: &[String], context: Context) -> Result<()> {
         }
     };
     bar.finish_and_clear();
-    let Some(saved) = saved? else {
+    let saved = saved?;
+    if allow_damaged {
+        report(
+            "Warning: the snapshot was not checked for completeness. It may lack data, or have outdated data.",
+        );
+    }
+    let Some(saved) = saved else {
         return Ok(());
     };
     context
@@ -203,8 +220,7 @@ async fn save(args: &[String], context: Context) -> Result<()> {
 }
 
 /// Needs no temporary file, because a member's container has no space for one.
-async fn save_to_stdout(client: &Client, show: impl Fn(SnapshotProgress)) -> Result<()> {
-    let mut snapshot = client.snapshot().await?;
+async fn save_to_stdout(mut snapshot: Download, show: impl Fn(SnapshotProgress)) -> Result<()> {
     while let Some(chunk) = snapshot.next().await? {
         show(snapshot.progress());
         // A slow reader must not block the thread that responds to the connection's pings.

@@ -333,5 +333,30 @@ pub mod history_client {
                 .insert(GrpcMethod::new("keystead.history.History", "Snapshot"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Maintenance.Snapshot, but also of a store that differs from its manifest. The file may lack data.
+        pub async fn salvage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SnapshotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SnapshotResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/keystead.history.History/Salvage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("keystead.history.History", "Salvage"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }

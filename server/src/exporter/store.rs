@@ -59,6 +59,16 @@ fn contents(member: &LocalMember, families: &mut Families) {
             counted.flusher.compacted_at_secs.get() as f64,
         ),
         (
+            "keystead_store_mismatch",
+            "1 if the store differs from its manifest. The member must be replaced.",
+            f64::from(store.has_mismatch()),
+        ),
+        (
+            "keystead_scrub_last_success_timestamp_seconds",
+            "The unix time at which a scrub last verified the whole store. 0 before the first.",
+            member.metrics.scrubbed_at_secs.get() as f64,
+        ),
+        (
             "etcd_debugging_mvcc_total_put_size_in_bytes",
             "The total size of put kv pairs seen by this member.",
             counted.operations.put_bytes.get() as f64,
@@ -124,7 +134,7 @@ fn operations(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Fa
         ),
         (
             "keystead_damaged_reads_total",
-            "Reads that found a wrong checksum or a damaged page. The member's data must be replaced.",
+            "Reads that found a wrong checksum or a damaged page. The member must be replaced.",
             store.damaged_reads,
         ),
     ] {

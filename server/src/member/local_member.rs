@@ -127,6 +127,7 @@ impl LocalMember {
         let own = self
             .consensus
             .withdrawn()
+            .filter(|it| *it != Condition::Damaged || self.consensus.has_proven_damage())
             .and_then(Condition::alarm)
             .map(|alarm| AlarmMember {
                 member_id: self.headers.member_id(),

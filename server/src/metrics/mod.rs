@@ -50,6 +50,8 @@ pub struct Metrics {
     pub(crate) shortened_pages: SharedCounter,
     /// 1 while the member warns that history is filling the quota.
     pub(crate) history_fills_quota: Gauge,
+    /// When a scrub has last verified the whole store, in seconds since 1970.
+    pub(crate) scrubbed_at_secs: Gauge,
     /// The streams of backups and standbys.
     pub(crate) changes: ChangeStreams,
 }
@@ -72,6 +74,7 @@ impl Metrics {
             snapshots: Histogram::new(&SNAPSHOTS),
             shortened_pages: SharedCounter::default(),
             history_fills_quota: Gauge::default(),
+            scrubbed_at_secs: Gauge::default(),
             changes: ChangeStreams::default(),
         }
     }

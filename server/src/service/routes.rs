@@ -146,6 +146,8 @@ static ROUTES: &[Route] = &[
         .proposes(Normal).needs(Needs::Cluster),
     server_stream("/keystead.history.History/Snapshot", |s, call| snapshot_stream::serve_with_authors(&s.member, call))
         .on_learners().needs(Needs::Cluster),
+    server_stream("/keystead.history.History/Salvage", |s, call| snapshot_stream::serve_salvage(&s.member, call))
+        .on_learners().needs(Needs::Cluster),
 
     server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call))
         .needs(Needs::Cluster),

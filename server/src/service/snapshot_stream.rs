@@ -7,6 +7,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use keystead_mvcc::{Export, ReadError, Store};
 use keystead_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use keystead_proto::internal::Role;
 use keystead_state::Refusal;
@@ -33,17 +34,24 @@ const QUEUED_MESSAGES: usize = 32;
 /// A client that reads nothing for this long loses its permit if another call waits for one.
 const STALL_LIMIT: Duration = Duration::from_secs(5);
 
+type BeginExport = fn(&Store) -> Result<Export, ReadError>;
+
 /// Serves the call in its own task.
 pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
-    serve_file(member, call, Stamps::Without);
+    serve_file(member, call, Stamps::Without, Store::export);
 }
 
 /// Serves the History service's Snapshot, which backups and standbys call.
 pub(super) fn serve_with_authors(member: &Arc<LocalMember>, call: Call) {
-    serve_file(member, call, Stamps::With);
+    serve_file(member, call, Stamps::With, Store::export);
 }
 
-fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps) {
+/// Serves the History service's Salvage, which an operator calls on a damaged member.
+pub(super) fn serve_salvage(member: &Arc<LocalMember>, call: Call) {
+    serve_file(member, call, Stamps::Without, Store::salvage);
+}
+
+fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps, export: BeginExport) {
     let member = member.clone();
     call.server_stream(move |message, metadata, responder| {
         if let Err(status) = decode_in_stream::<SnapshotRequest>(&message) {
@@ -52,10 +60,11 @@ fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps) {
         spawn_local(async move {
             let user_deleted = member.user_deleted(&metadata);
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
-            let (snapshot, _permit) = match waiting.wait(take(&member, &metadata, stamps)).await {
-                Ok(taken) => taken,
-                Err(status) => return waiting.responder.refuse(&status),
-            };
+            let (snapshot, _permit) =
+                match waiting.wait(take(&member, &metadata, stamps, export)).await {
+                    Ok(taken) => taken,
+                    Err(status) => return waiting.responder.refuse(&status),
+                };
             let Ok(mut outgoing) = waiting.responder.open() else {
                 return;
             };
@@ -75,6 +84,7 @@ async fn take(
     member: &LocalMember,
     metadata: &Metadata,
     stamps: Stamps,
+    export: BeginExport,
 ) -> Result<(Snapshot, Permit), GrpcStatus> {
     member.require_root(metadata).await?;
     let permit = member.snapshot_limit.take().await;
@@ -86,7 +96,7 @@ async fn take(
     spawn_low_priority(move || {
         let is_wanted = || !response.is_closed();
         let taken = Snapshot::take(
-            &store,
+            || export(&store),
             term,
             whole,
             STORAGE_VERSION,

@@ -269,7 +269,7 @@ impl Replay {
         self.settle()?;
         let highest_revision = origin.highest_revision;
         let snapshot = Snapshot::take(
-            &self.store,
+            || self.store.export(),
             1,
             i64::MAX,
             REPORTED_VERSION,

@@ -8,7 +8,7 @@
 use std::cell::RefCell;
 use std::io::{self, Write};
 
-use keystead_mvcc::{Export, ReadError, Revision, Row, Store};
+use keystead_mvcc::{Export, ReadError, Revision, Row, StorageError};
 use keystead_state::SnapshotTables;
 use sha2::{Digest, Sha256};
 
@@ -51,14 +51,14 @@ pub(super) fn file_tables(export: &Export) -> io::Result<SnapshotTables> {
 }
 
 impl Snapshot {
-    /// Takes everything that the store has flushed, and reads it once. To include all applied
-    /// entries, flush first. `term` is the current one, and `version` the etcd version of the file,
+    /// Takes everything that `export` has, and reads it once. To include all applied entries, flush
+    /// first. `term` is the current one, and `version` the etcd version of the file,
     /// such as `3.6.0`. Revisions above `last` are left out.
     ///
     /// # Errors
     /// An error of reading the store, or that `is_wanted` has returned false.
     pub(crate) fn take(
-        store: &Store,
+        export: impl FnOnce() -> Result<Export, ReadError>,
         term: u64,
         last: i64,
         version: &str,
@@ -66,7 +66,7 @@ impl Snapshot {
         origin: Option<Origin>,
         is_wanted: impl Fn() -> bool,
     ) -> io::Result<Self> {
-        let export = store.export().map_err(unreadable)?;
+        let export = export().map_err(unreadable)?;
         let cut = export.cut();
         let facts = Facts {
             applied: (cut.position, term),
@@ -155,6 +155,9 @@ fn unreadable(error: ReadError) -> io::Error {
             "the snapshot was aborted, because it was read so slowly that writes needed its disk space, or because \
              the member has replaced its store: take it again",
         ),
+        ReadError::Storage(StorageError::Mismatch(_)) => io::Error::other(format!(
+            "{error}. To save what is there, run `keystead snapshot save --allow-damaged`"
+        )),
         other => io::Error::other(other),
     }
 }

@@ -270,10 +270,10 @@ impl History {
             }
         }
         if let Some(before) = &self.hash {
-            // Members detect damage by comparing hashes, so a different hash counts as a report.
-            let again = unless_lost(hash(channel, before.hash_revision).await)?;
-            if again.is_none_or(|again| again.hash != before.hash) {
-                finding = Finding::Reported;
+            match unless_lost(hash(channel, before.hash_revision).await)? {
+                None => finding = Finding::Reported,
+                Some(again) if again.hash == before.hash => {}
+                Some(again) => return Err(Failure::Wrong(format!("the hash is {again:?}"))),
             }
         }
         self.check_damaged_leases(channel).await?;

@@ -75,7 +75,7 @@ const ROWS: &[(Needs, &str, &str)] = &[
     (Needs::Root, "Lock/Lock Election/Campaign", r#"{"name": SECRET, "lease": 1}"#),
     (Needs::Root, "Election/Leader Election/Observe", r#"{"name": SECRET}"#),
     (Needs::Root, "Election/Proclaim Election/Resign", r#"{"leader": {"name": SECRET, "key": SECRET, "rev": 1}}"#),
-    (Needs::Root, "History/Enable History/Snapshot Top/Load Top/Space", "{}"),
+    (Needs::Root, "History/Enable History/Snapshot History/Salvage Top/Load Top/Space", "{}"),
     (Needs::Root, "Top/Disconnect", r#"{"user": "none"}"#),
     (Needs::Root, "Replication/Changes Replication/Status Replication/Demote Replication/Promote", "{}"),
     (Needs::Root, "Replication/Abort Replication/Resume Replication/HandOver", "{}"),

@@ -108,6 +108,11 @@ async fn roll(earlier: &Path, is_first_format: bool) -> Cluster {
     writers.join_all().await;
     cluster.assert_equal().await;
     assert_stored(cluster.channel(0), &acknowledged).await;
+    // The hashes have compared all rows with manifests that the earlier release had left outdated.
+    for server in cluster.members() {
+        let log = server.log();
+        assert!(!log.contains("damaged"), "{log}");
+    }
     cluster
 }
 

@@ -4,7 +4,7 @@
 
 use futures::future::join_all;
 use keystead_client::relay::HttpDialler;
-use keystead_client::{Client, ConnectOptions, Error, Hash};
+use keystead_client::{Client, ConnectOptions, Error, Hash, Kind};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Member, Reachability};
@@ -231,6 +231,10 @@ impl Probe {
         };
         // etcd 3.5 does not repeat the revision.
         let hashed = self.client.hash(revision).await;
+        // The hash may be the first read to meet the damage, which the status then did not show.
+        if hashed.as_ref().is_err_and(|it| it.kind == Kind::Corrupt) {
+            self.found.status.condition = Some("damaged".to_owned());
+        }
         self.found.hash = hashed.ok().map(|hash| Hash { revision, ..hash });
     }
 }

@@ -82,6 +82,11 @@ pub const FLAGS: &[Flag] = &[
         "How often to save the key index, for a fast restart",
     ),
     field(
+        "scrub-interval",
+        |config| &mut config.scrub_interval,
+        "How often to read the whole store in search of damage. 0 turns the scrub off",
+    ),
+    field(
         "auto-disarm-nospace",
         |config| &mut config.auto_disarm_nospace,
         "Disarms the alarm NOSPACE when a tenth of the quota is free and the disk has room. Set it on all members",

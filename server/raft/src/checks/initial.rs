@@ -6,7 +6,7 @@
 
 use std::io;
 
-use keystead_mvcc::{HashKv, ReadError};
+use keystead_mvcc::{HashKv, ReadError, StorageError};
 use keystead_state::Reader;
 use tokio::runtime::Builder;
 
@@ -47,10 +47,17 @@ pub(crate) fn check(config: &Config, reader: &Reader) -> Result<(), CheckError> 
         member = format!("{:016x}", me.member_id),
         "starting initial corruption check"
     );
-    let own = reader.store().hash_kv(0).map_err(|error| {
-        let member = me.member_id;
-        CheckError::Unhashable { member, error }
-    })?;
+    let own = match reader.store().hash_kv(0) {
+        // A mistake in the manifest must not keep all members from starting.
+        Err(error @ ReadError::Storage(StorageError::Mismatch(_))) => {
+            tracing::warn!(%error, "skipped the initial corruption check");
+            return Ok(());
+        }
+        hashed => hashed.map_err(|error| {
+            let member = me.member_id;
+            CheckError::Unhashable { member, error }
+        })?,
+    };
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build()

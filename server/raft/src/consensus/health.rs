@@ -27,6 +27,12 @@ impl Consensus {
         self.0.member_state.health.borrow().condition
     }
 
+    /// Whether a checksum or the structure of the store proves damage. A mismatch with its manifest
+    /// does not.
+    pub fn has_proven_damage(&self) -> bool {
+        self.0.member_state.faults.borrow().has_proven_damage()
+    }
+
     /// Why this member leaves its clients to a better quorum, if it does. Reads an atomic if not.
     pub fn withdrawn(&self) -> Option<Condition> {
         let is_withdrawn = self.0.member_state.is_withdrawn.load(Ordering::Relaxed);

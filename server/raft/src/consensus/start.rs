@@ -134,6 +134,7 @@ fn load_member_state(config: &Config, reader: &Reader) -> Result<Arc<MemberState
     let mut faults = markers::load(&config.data_dir)?;
     // A single member's CORRUPT alarm is stored, and raising it again would undo a disarm.
     faults.has_new_damage = faults.is_damaged && reader.members().len() > 1;
+    faults.has_mismatch = reader.store().has_mismatch();
     member_state.report(|it| *it = faults);
     Ok(member_state)
 }

@@ -99,7 +99,10 @@ impl Assessment {
         });
         let is_behind = self.recoveries[2].hold(now, lag >= self.lag_limit);
         let conditions = [
-            (faults.is_damaged || faults.cannot_apply, Condition::Damaged),
+            (
+                faults.has_proven_damage() || faults.has_mismatch,
+                Condition::Damaged,
+            ),
             (faults.is_full, Condition::Full),
             (faults.is_stopping, Condition::Stopping),
             (speeds.iter().any(|it| it.is_stalled), Condition::Hung),

@@ -20,7 +20,7 @@ pub enum Condition {
     Stopping = 5,
     /// A disk has run out of space or inodes.
     Full = 6,
-    /// A read has found a wrong checksum or a damaged page in the store.
+    /// The store has a wrong checksum or a damaged page, or differs from its manifest.
     Damaged = 7,
 }
 

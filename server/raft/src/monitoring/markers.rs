@@ -35,7 +35,8 @@ fn store(data_dir: &Path, faults: Faults) -> Result<(), DataDirError> {
     ] {
         match (marker.is_set(data_dir)?, is_due) {
             (false, true) => marker.set(data_dir)?,
-            (true, false) => marker.clear(data_dir)?,
+            // The store sets the marker for damage too, just before the process ends.
+            (true, false) if marker == Marker::Full => marker.clear(data_dir)?,
             _ => {}
         }
     }

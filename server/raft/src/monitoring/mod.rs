@@ -90,6 +90,10 @@ impl Monitor {
         if replace(damaged_reads, counters.damaged_reads) < *damaged_reads {
             state.report(|it| (it.is_damaged, it.has_new_damage) = (true, true));
         }
+        let has_mismatch = self.reader.store().has_mismatch();
+        if has_mismatch != facts.faults.has_mismatch {
+            state.report(|it| it.has_mismatch = has_mismatch);
+        }
 
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -36,6 +36,8 @@ pub struct Recovery {
     parts: Parts,
     /// The members that the recovery removes.
     pub dropped: Vec<(Member, PeerState)>,
+    /// The member's store is known to be damaged, and the caller has allowed that.
+    pub is_damaged: bool,
 }
 
 /// What a recovery has found at the addresses of another member.
@@ -55,6 +57,12 @@ pub enum RecoveryError {
     /// The data cannot be opened or written.
     #[error(transparent)]
     Data(#[from] StartError),
+    /// The member's store is known to be damaged.
+    #[error(
+        "this member's store is damaged, so the recovered cluster could lack data: recover another member, or restore a \
+         backup. If this member has the only copy, add --allow-damaged"
+    )]
+    Damaged,
     /// There is no other member to remove.
     #[error("this member does not depend on any other, so there is nothing to recover: start it")]
     Alone,
@@ -98,6 +106,7 @@ impl Recovery {
     pub fn prepare(
         config: Config,
         mut configured: BTreeMap<String, Vec<String>>,
+        allow_damaged: bool,
     ) -> Result<Self, RecoveryError> {
         let mut parts = drive(open::open(&config, None))?;
         let membership =
@@ -111,6 +120,10 @@ impl Recovery {
             .map_err(StartError::from)?;
         if others.is_empty() && !has_diverged {
             return Err(RecoveryError::Alone);
+        }
+        let is_damaged = is_damaged(&config, &parts)?;
+        if is_damaged && !allow_damaged {
+            return Err(RecoveryError::Damaged);
         }
         let last = parts.wal.last().map_or((0, 0), |it| (it.term, it.index));
         for member in &mut others {
@@ -151,6 +164,7 @@ impl Recovery {
             config,
             parts,
             dropped,
+            is_damaged,
         })
     }
 
@@ -196,6 +210,11 @@ impl Recovery {
         ));
         Ok(forced.map_err(StartError::from)?)
     }
+}
+
+fn is_damaged(config: &Config, parts: &Parts) -> Result<bool, StartError> {
+    let is_marked = Marker::Damaged.is_set(&config.data_dir)?;
+    Ok(is_marked || parts.store.has_mismatch() || parts.store.counters().damaged_reads > 0)
 }
 
 /// Applies the entries that the store lacks, which may change the cluster's role. Nothing flushes the

@@ -17,6 +17,9 @@ use crate::member::local_member::LocalMember;
 
 /// The pause after a failed attempt, which itself may have failed at once.
 const RETRY: Duration = Duration::from_millis(50);
+/// Members exchange their conditions once in each election timeout. After this many rounds, each
+/// also knows whom the others reach.
+const REPORT_ROUNDS: u32 = 2;
 
 impl LocalMember {
     /// Whether the applied users and roles may decide about calls.
@@ -41,6 +44,10 @@ impl LocalMember {
 pub(crate) async fn run(member: Arc<LocalMember>) {
     while member.consensus.read_barrier().await.is_err() {
         sleep(RETRY).await;
+    }
+    // Such a store may return wrong values, so the member first learns whether it must withdraw.
+    if member.reader.store().has_mismatch() {
+        sleep(REPORT_ROUNDS * member.config.consensus.election_timeout).await;
     }
     member.was_current.store(true, Ordering::Release);
     member.auth_events.send_replace(());

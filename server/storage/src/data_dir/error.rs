@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use keystead_mvcc::REMEDY;
+
 use super::identity::Identity;
 
 /// Why a data directory cannot be used.
@@ -94,9 +96,7 @@ pub enum DataDirError {
         read: u32,
     },
     /// The `FORMAT` file is damaged.
-    #[error(
-        "the FORMAT file of data directory {0} is damaged: restore it from a backup of the directory"
-    )]
+    #[error("the FORMAT file of data directory {0} is damaged. {REMEDY}")]
     Damaged(PathBuf),
     /// The directory belongs to another member or cluster.
     #[error(

@@ -6,6 +6,8 @@
 use std::path::Path;
 use std::{fs, io};
 
+use keystead_mvcc::REMEDY;
+
 use super::error::DataDirError;
 use super::files;
 use super::names::{INCARNATION, INCARNATION_DRAFT, MEMBER};
@@ -44,7 +46,8 @@ impl Incarnation {
     /// [`DataDirError::Io`], also if the file is damaged.
     pub fn read(data_dir: &Path) -> Result<Self, DataDirError> {
         let read = match fs::read_to_string(data_dir.join(MEMBER).join(INCARNATION)) {
-            Ok(text) => Self::parse(&text).ok_or_else(|| io::Error::other("the file is damaged")),
+            Ok(text) => Self::parse(&text)
+                .ok_or_else(|| io::Error::other(format!("the file is damaged. {REMEDY}"))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(error),
         };

@@ -19,7 +19,7 @@ pub enum Marker {
     Forced,
     /// The member served another history than the cluster that lists it. It must not serve again.
     Diverged,
-    /// A read has found damage in the store. A restart does not repair it.
+    /// A read has found damage in the store, or has crashed on it. A restart does not repair it.
     Damaged,
     /// The disk has run out of space, and too little has been freed since.
     Full,
@@ -59,7 +59,8 @@ impl Marker {
             .map_err(DataDirError::io(data_dir, "remove a marker"))
     }
 
-    fn path(self, data_dir: &Path) -> PathBuf {
+    /// The marker's file, for code that cannot call [`set`](Self::set).
+    pub fn path(self, data_dir: &Path) -> PathBuf {
         data_dir.join(MEMBER).join(match self {
             Self::Restored => RESTORED,
             Self::Forced => FORCED,

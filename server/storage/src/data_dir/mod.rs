@@ -12,6 +12,7 @@
 //!   RESTORING/      the store while it is restored; see `restored`
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
+//!   SCRUBBED        the time of the last scrub; see `scrub_time`
 //!   FORCED, DIVERGED, DAMAGED, FULL, REMOVED, COMPACTS    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
@@ -33,6 +34,7 @@ mod marker;
 mod migration;
 mod names;
 mod restored;
+pub mod scrub_time;
 mod set_aside;
 #[cfg(test)]
 mod tests;
@@ -54,8 +56,8 @@ pub use set_aside::{has_set_aside, set_aside};
 use crate::private;
 use layout::Layout;
 use names::{
-    COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, LOGINS, MEMBER, REMOVED, STORE, TOKENS,
-    WAL,
+    COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, LOGINS, MEMBER, REMOVED, SCRUBBED,
+    STORE, TOKENS, WAL,
 };
 
 /// An open data directory. It is locked until this value is dropped.
@@ -129,6 +131,7 @@ impl DataDir {
                 FULL,
                 REMOVED,
                 COMPACTS,
+                SCRUBBED,
             ] {
                 files::remove(&subdir.join(name))
                     .map_err(fail("remove a file of an earlier member"))?;

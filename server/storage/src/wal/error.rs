@@ -4,13 +4,15 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use keystead_mvcc::REMEDY;
+
 /// Why a log could not be opened. Nothing stored was changed, except that remains of a crash may
 /// have been removed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Durable data are damaged or a file is missing. Opening the log would lose acknowledged
-    /// entries. Restore the member from a backup, or replace it by a new one.
-    #[error("the log is corrupt: {} at offset {offset}: {reason}", file.display())]
+    /// entries.
+    #[error("the log is corrupt: {} at offset {offset}: {reason}. {REMEDY}", file.display())]
     Corrupt {
         /// The damaged file.
         file: PathBuf,
@@ -79,7 +81,7 @@ pub enum WalError {
         queued_bytes: usize,
     },
     /// The checksum of a stored entry does not match.
-    #[error("entry {index} in {} at offset {offset} is damaged", file.display())]
+    #[error("entry {index} in {} at offset {offset} is damaged. {REMEDY}", file.display())]
     Damaged {
         /// The entry's index.
         index: u64,

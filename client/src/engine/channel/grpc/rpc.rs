@@ -87,6 +87,7 @@ rpcs! {
     ROLE_LIST = Read "/etcdserverpb.Auth/RoleList" (AuthRoleListRequest) -> AuthRoleListResponse;
     ROLE_GRANT_PERMISSION = Write "/etcdserverpb.Auth/RoleGrantPermission" (AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse;
     ROLE_REVOKE_PERMISSION = Write "/etcdserverpb.Auth/RoleRevokePermission" (AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
+    SALVAGE = Read "/keystead.history.History/Salvage" (SnapshotRequest) -> SnapshotResponse;
     SNAPSHOT_WITH_AUTHORS = Read "/keystead.history.History/Snapshot" (SnapshotRequest) -> SnapshotResponse;
     CHANGES = Read "/keystead.replication.Replication/Changes" (ChangesRequest) -> Batch;
 }
