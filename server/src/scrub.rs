@@ -60,7 +60,7 @@ fn scrub(member: &LocalMember) {
     let began = Instant::now();
     let goes_on = || {
         thread::sleep(PAUSE);
-        !*member.stopping.borrow()
+        !*member.stopping.borrow() && member.stopping.has_changed().is_ok()
     };
     match member.reader.store().scrub(goes_on) {
         Ok(true) => {

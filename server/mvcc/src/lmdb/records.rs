@@ -20,22 +20,23 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Reads the records, and checks that the commit `txn_id` has written them.
+    /// Reads the records, and checks that they are not older than the commit `txn_id`.
     pub(super) fn read(env: &Environment, txn: &RoTxn, txn_id: u64) -> Result<Self, DurableError> {
         let durable = stored(env, txn, DURABLE_KEY)?;
         let manifest = stored(env, txn, MANIFEST_KEY)?.map(Manifest::decode);
         let manifest = manifest
             .map(|it| it.ok_or_else(|| env.damaged_page("the manifest has a wrong checksum")));
 
-        let is_own = |it: &Manifest| it.txn_id == txn_id;
+        // LMDB gives a reader a later commit than its id says, if two commits overtake its start.
+        let is_current = |it: &Manifest| it.txn_id >= txn_id;
         let describes_durable = |it: &Manifest| durable.map(crc32c) == Some(it.durable_checksum);
         let manifest = match manifest.transpose()? {
-            Some(it) if is_own(&it) && describes_durable(&it) => Some(it),
-            Some(it) if is_own(&it) => return Err(env.count_damage(DurableError::Damaged)),
+            Some(it) if is_current(&it) && describes_durable(&it) => Some(it),
+            Some(it) if is_current(&it) => return Err(env.count_damage(DurableError::Damaged)),
             other if env.may_lack_manifest(txn_id) && !other.iter().any(describes_durable) => None,
             _ => return Err(env.damaged_page("it is not of the last commit").into()),
         };
-        if manifest.is_some() && env.may_lack_manifest(txn_id) {
+        if manifest.iter().any(|it| env.may_lack_manifest(it.txn_id)) {
             env.expect_manifest();
         }
         Ok(Self {

@@ -182,7 +182,9 @@ impl<'a> ReadView<'a> {
         drop(state);
         for (at, mut row) in recent.into_iter().enumerate() {
             if let (None, Some((reader, snapshot))) = (&row, &mut file) {
-                let stored = reader.row(snapshot, revisions[at], &revisions[at + 1..])?;
+                let stored = reader.row(snapshot, revisions[at], &revisions[at + 1..]);
+                // The index has the row, so its absence is more than a mismatch.
+                let stored = stored.or_else(|error| error.unless_mismatch().map(|()| None))?;
                 row = Some(stored.ok_or_else(|| snapshot.damaged(revisions[at]))?);
             }
             if !each(row.expect("a row is recent or stored"))? {
