@@ -14,6 +14,12 @@ use crate::{ReadError, Revision};
 const STEP_ROWS: usize = 64 << 10;
 
 impl Flusher {
+    /// Whether the manifest is known to cover all rows.
+    pub fn is_counted(&self) -> bool {
+        let uncounted = self.env().snapshot().and_then(|it| it.uncounted());
+        matches!(uncounted, Ok(None))
+    }
+
     /// Counts further rows. Returns true when the manifest covers all of them.
     ///
     /// # Errors

@@ -235,7 +235,7 @@ impl Task {
             checkpointed: now,
             // The last stop may have interrupted a compaction.
             next_step: Some(now),
-            next_count: Some(now),
+            next_count: (!flusher.is_counted()).then_some(now),
             compacting_since: None,
             unsynced_compaction: None,
             defrag: Defrag::new(options.auto_defrag),
