@@ -175,6 +175,18 @@ async fn a_mismatch_on_all_members_stops_neither_starts_nor_writes_nor_compactio
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_leader_hands_over_even_if_the_quorum_needs_it() {
+    let mut cluster = cluster_with_key(3, &["--scrub-interval", "1s"]).await;
+    cluster.move_leader(0).await;
+    cluster.member(2).kill();
+    flip(&member_dir(cluster.member(0)), VALUE.as_bytes(), 0, 1);
+    eventually("another leader", async || {
+        (cluster.leader().await == 1).then_some(())
+    })
+    .await;
+}
+
 /// Writes a key, and stops all members cleanly.
 async fn stopped_with_key() -> Deployment {
     let mut site = Deployment::running(3).await;

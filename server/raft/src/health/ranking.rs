@@ -24,6 +24,8 @@ pub(crate) enum Reason {
     Health,
     Reach,
     Distance,
+    /// The quorum stays the same, but the successor can send snapshots.
+    Damage,
     /// Only a probe shows this, not the ranks.
     Link,
 }
@@ -63,6 +65,13 @@ impl Rank {
         let (order, reason) = comparisons.into_iter().find(|it| it.0.is_ne())?;
         (order.is_gt() && self.can_lead && self.quorum.is_some()).then_some(reason)
     }
+
+    /// Whether this candidate can lead, and would be followed as widely as `leader`.
+    pub(crate) fn can_replace(self, leader: Self) -> bool {
+        self.can_lead
+            && self.quorum >= leader.quorum.max(Some(Grade::Out))
+            && self.reach >= leader.reach
+    }
 }
 
 impl Reason {
@@ -71,6 +80,7 @@ impl Reason {
             Self::Health => "another member has a healthier quorum",
             Self::Reach => "another member reaches more members",
             Self::Distance => "another member is much closer to a quorum",
+            Self::Damage => "its store is damaged, so it cannot be copied to a new member",
             Self::Link => "entries do not reach a quorum; check this member's bandwidth and MTU",
         }
     }

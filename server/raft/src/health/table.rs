@@ -121,8 +121,13 @@ impl Table {
     /// The voters to which `leader` should hand over, and why.
     pub(crate) fn better_leaders(&self, leader: u64) -> BTreeMap<u64, Reason> {
         let ranks = self.ranks_beside(leader);
-        let better =
-            |(id, rank): (&u64, &Rank)| Some((*id, rank.advantage_over(*ranks.get(&leader)?)?));
+        // The new member that would restore a healthy majority needs a copy of an intact store.
+        let is_damaged = self.condition(leader) == Condition::Damaged;
+        let better = |(id, rank): (&u64, &Rank)| {
+            let own = *ranks.get(&leader)?;
+            let for_damage = (is_damaged && rank.can_replace(own)).then_some(Reason::Damage);
+            Some((*id, rank.advantage_over(own).or(for_damage)?))
+        };
         ranks.iter().filter_map(better).collect()
     }
 

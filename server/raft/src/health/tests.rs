@@ -96,7 +96,7 @@ impl Table {
 
 #[test]
 fn a_leader_hands_over_only_if_the_cluster_gains_and_its_successor_stays() {
-    use Reason::{Distance, Health, Reach};
+    use Reason::{Damage, Distance, Health, Reach};
     let fit = || cluster(&[Fit; 3]);
     let leader = |condition| cluster(&[condition, Fit, Fit]);
     #[rustfmt::skip]
@@ -117,6 +117,8 @@ fn a_leader_hands_over_only_if_the_cluster_gains_and_its_successor_stays() {
         ("the first of three to hang", leader(Hung).syncs(2, 4900).syncs(3, 4900), None),
         ("full, and a follower is down", leader(Full).down(3), None),
         ("damaged", cluster(&[Damaged, Fit, Fit, Fit, Stopping]), Some((4, Health))),
+        ("damaged, and a new member is a learner", leader(Damaged).learner(3), Some((2, Damage))),
+        ("all are damaged", cluster(&[Damaged; 3]), None),
         ("stopping", cluster(&[Stopping, Fit, Fit, Fit, Full]), Some((4, Health))),
         ("one successor is far", cluster(&[Full, Fit, Fit, Fit, Fit]).distant(5, 450), Some((4, Health))),
     ];
