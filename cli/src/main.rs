@@ -36,7 +36,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use keystead_supervisor::{WATCHDOG_NAME, run_watchdog};
+use keystead_supervisor::{WATCHDOG_NAME, die_of_unhandled_ctrl_c, run_watchdog};
 
 use command_error::{CommandError, Exit};
 
@@ -54,7 +54,11 @@ fn main() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     match args.split_first() {
         Some((name, args)) if name == WATCHDOG_NAME => run_watchdog(args),
-        _ => run(args),
+        _ => {
+            let code = run(args);
+            die_of_unhandled_ctrl_c();
+            code
+        }
     }
 }
 

@@ -112,7 +112,7 @@ impl Once {
         if let Some(warning) = job.schedule_warning(self.named_tick()) {
             report(&format!("Warning: {warning}"));
         }
-        let mut signals = StopSignals::listen()?;
+        let mut signals = StopSignals::for_program()?;
         let mut start = pin!(async {
             match self.named_tick() {
                 Some(tick) => job.start_tick(tick).await,

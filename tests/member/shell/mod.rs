@@ -6,6 +6,7 @@ mod container;
 mod coordination;
 mod downgrade;
 mod get;
+mod inherited;
 mod mistakes;
 mod names;
 mod queue;

@@ -2,9 +2,11 @@
 //! the session, as coreutils' `timeout` and shells with job control do. A daemon, which starts a
 //! session of its own, does not count. Further groups are found through `/proc`, so only on Linux.
 
-use std::fs;
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
 
-use rustix::process::{Pid, Signal, getpgrp, getpid, kill_process_group, test_kill_process_group};
+use super::job_control::own_group;
+use super::process::Process;
 
 /// The groups that were found so far.
 pub(super) struct Groups {
@@ -14,16 +16,6 @@ pub(super) struct Groups {
     first: Option<Process>,
     /// A child of this process that does not belong to the command.
     helper: Option<Pid>,
-}
-
-/// A line of `/proc/PID/stat`.
-#[derive(Clone, Copy)]
-struct Process {
-    id: i32,
-    parent: i32,
-    group: i32,
-    session: i32,
-    started_ticks: u64,
 }
 
 impl Groups {
@@ -41,7 +33,7 @@ impl Groups {
     /// adopts. `helper` is another child of this process.
     pub(super) fn with_descendants(leader: Pid, helper: Option<Pid>) -> Groups {
         Groups {
-            first: Process::read(&leader.as_raw_pid().to_string()),
+            first: Process::of(leader),
             helper,
             ..Groups::only(leader)
         }
@@ -50,7 +42,7 @@ impl Groups {
     /// Sends `signal` to all groups. A group keeps its id while it has a member.
     pub(super) fn signal(&mut self, signal: Signal) {
         self.signal_further(signal);
-        // This fails if the group is empty.
+        // This fails if the group is empty, or has only processes of other users.
         let _ = kill_process_group(self.own, signal);
     }
 
@@ -62,13 +54,40 @@ impl Groups {
         }
     }
 
-    /// Whether no group has a process that this one may signal.
+    /// Whether all groups are empty. A process that this one may not signal counts too.
     pub(super) fn have_ended(&mut self) -> bool {
-        let is_empty = |group| test_kill_process_group(group).is_err();
+        let is_empty = |group| test_kill_process_group(group) == Err(Errno::SRCH);
         self.all().all(is_empty) && {
             self.find();
             self.all().all(is_empty)
         }
+    }
+
+    /// What still runs after SIGKILL, for a message. Zombies that nothing reaps do not count.
+    pub(super) fn survivors(&mut self) -> Vec<String> {
+        self.describe(|_| true)
+    }
+
+    /// What runs and may not be signalled by this process, for a message.
+    pub(super) fn out_of_reach(&mut self) -> Vec<String> {
+        self.describe(Process::refuses_signals)
+    }
+
+    fn describe(&mut self, is_wanted: fn(&Process) -> bool) -> Vec<String> {
+        self.find();
+        let processes = Vec::from_iter(Process::all());
+        let mut names = Vec::new();
+        for group in self.all() {
+            let id = group.as_raw_pid();
+            let members = Vec::from_iter(processes.iter().filter(|it| it.group == id));
+            // `/proc` may be missing, or hide the processes of other users.
+            if members.is_empty() && test_kill_process_group(group) == Err(Errno::PERM) {
+                names.push(format!("the process group {id}"));
+            }
+            let wanted = members.iter().filter(|it| !it.is_zombie && is_wanted(it));
+            names.extend(wanted.map(ToString::to_string));
+        }
+        names
     }
 
     fn all(&self) -> impl Iterator<Item = Pid> {
@@ -76,13 +95,13 @@ impl Groups {
     }
 
     fn find(&mut self) {
-        let (Some(first), Ok(entries)) = (self.first, fs::read_dir("/proc")) else {
+        let Some(first) = &self.first else {
             return;
         };
-        let mut others: Vec<Process> = entries
-            .filter_map(|entry| Process::read(entry.ok()?.file_name().to_str()?))
+        let callers = own_group();
+        let mut others: Vec<Process> = Process::all()
             .filter(|it| it.session == first.session && it.started_ticks >= first.started_ticks)
-            .filter(|it| it.group != getpgrp().as_raw_pid() && Pid::from_raw(it.id) != self.helper)
+            .filter(|it| Pid::from_raw(it.group) != callers && Pid::from_raw(it.id) != self.helper)
             .collect();
         let mut groups = Vec::from_iter(self.all().map(Pid::as_raw_pid));
         let mut parents = vec![getpid().as_raw_pid()];
@@ -97,29 +116,5 @@ impl Groups {
             let group = Pid::from_raw(group).filter(|it| !self.all().any(|known| known == *it));
             self.further.extend(group);
         }
-    }
-}
-
-impl Process {
-    /// `None` if `name` is not the id of a process.
-    fn read(name: &str) -> Option<Process> {
-        let id = name.parse().ok()?;
-        Process::parse(
-            id,
-            &String::from_utf8_lossy(&fs::read(format!("/proc/{id}/stat")).ok()?),
-        )
-    }
-
-    fn parse(id: i32, stat: &str) -> Option<Process> {
-        // The name of the executable comes first, in parentheses, and may contain any character.
-        let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        Some(Process {
-            id,
-            parent: fields.get(1)?.parse().ok()?,
-            // The group 1 would mean all processes.
-            group: fields.get(2)?.parse().ok().filter(|group| *group > 1)?,
-            session: fields.get(3)?.parse().ok()?,
-            started_ticks: fields.get(19)?.parse().ok()?,
-        })
     }
 }

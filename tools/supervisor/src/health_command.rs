@@ -10,9 +10,9 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process_group, 
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 use tokio::runtime::Handle;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
+use super::signals::child_signals;
 use super::watchdog::GROUP_POLL_INTERVAL;
 
 /// How much of a command's output is kept. A reason has room for less.
@@ -33,7 +33,7 @@ struct Group(Pid);
 pub async fn run_health_command(mut command: Command) -> io::Result<(ExitStatus, Vec<u8>)> {
     let (reader, writer) = io::pipe()?;
     let mut pipe = Receiver::from_owned_fd(reader.into())?;
-    let mut children = signal(SignalKind::child())?;
+    let mut children = child_signals()?;
     command.stdin(Stdio::null()).process_group(0);
     command.stdout(writer.try_clone()?).stderr(writer);
     // Checks run on the main thread.

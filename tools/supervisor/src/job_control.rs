@@ -9,13 +9,14 @@ use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use rustix::process::{Pid, Signal, getpgrp, getpid, kill_current_process_group, kill_process};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getpid, kill_current_process_group, kill_process};
 
-use super::signals::is_ignored;
+use super::disposition::{is_ignored, set_action, set_blocked, with_action};
 
 /// The signals with which a terminal stops its foreground group.
 pub(super) const TERMINAL_SIGNALS: [Signal; 3] = [Signal::INT, Signal::QUIT, Signal::HUP];
@@ -26,23 +27,28 @@ pub(super) struct Terminal(File);
 impl Terminal {
     /// Call it before the program starts. `None` if this process has no terminal.
     pub(super) fn open() -> Option<Terminal> {
-        let terminal = File::open("/dev/tty").ok()?;
+        let mut options = File::options();
+        let options = options.read(true).custom_flags(libc::O_NONBLOCK);
+        let terminal = options.open("/dev/tty").ok()?;
         // Shells ignore these in a command substitution. A program that inherited that would fail
         // to read.
-        set_action(Signal::TTIN, libc::SIG_DFL);
-        set_action(Signal::TTOU, libc::SIG_DFL);
+        for signal in [Signal::TTIN, Signal::TTOU] {
+            set_action(signal, libc::SIG_DFL);
+            set_blocked(signal, false);
+        }
         Some(Terminal(terminal))
     }
 
     /// Whether this process runs in the foreground with the terminal to itself: it is not part of a
-    /// pipeline, and no script has started it with `&`, which ignores SIGINT.
+    /// pipeline, and no script has started it with `&`, which ignores SIGINT. It must also be able
+    /// to take the terminal back.
     pub(super) fn is_interactive(&self) -> bool {
         let is_piped = |output: &dyn AsFd| {
             let output = output.as_fd().try_clone_to_owned().map(File::from);
             let kind = output.and_then(|it| it.metadata()).map(|it| it.file_type());
             kind.is_ok_and(|kind| kind.is_fifo() || kind.is_socket())
         };
-        self.is_foreground(getpgrp())
+        own_group().is_some_and(|group| self.is_foreground(group))
             && io::stdin().is_terminal()
             && !is_piped(&io::stdout())
             && !is_piped(&io::stderr())
@@ -68,7 +74,7 @@ impl Terminal {
     /// Takes the foreground back from a command that could not be started.
     pub(super) fn take_after_failure(&self) {
         allow_background_output();
-        self.set_foreground(getpgrp());
+        self.take();
     }
 
     /// Whether `group` is the foreground group.
@@ -76,10 +82,22 @@ impl Terminal {
         self.foreground() == Some(group.as_raw_pid())
     }
 
+    /// Whether this process is in the foreground.
+    pub(super) fn is_own_foreground(&self) -> bool {
+        if let Some(group) = own_group() {
+            return self.is_foreground(group);
+        }
+        // All groups of an outer namespace have the id 0, but only in the background does an empty
+        // read fail.
+        let read = || rustix::io::read(&self.0, &mut [0; 0]);
+        self.foreground() == Some(0)
+            && with_action(Signal::TTIN, libc::SIG_IGN, read) != Err(Errno::IO)
+    }
+
     /// Gives the foreground to `group`. Returns false while this process is itself in the
     /// background.
     pub(super) fn give_to(&self, group: Pid) -> bool {
-        if self.is_foreground(getpgrp()) {
+        if self.is_own_foreground() {
             self.set_foreground(group);
         }
         // After a hangup the program must continue, to get the error.
@@ -89,9 +107,15 @@ impl Terminal {
     /// Takes the foreground back if `group` has it.
     pub(super) fn take_from(&self, group: Pid) {
         if self.is_foreground(group) {
-            self.set_foreground(getpgrp());
+            self.take();
             // The terminal has suspended the commands of this pipeline that used it meanwhile.
             let _ = kill_current_process_group(Signal::CONT);
+        }
+    }
+
+    fn take(&self) {
+        if let Some(group) = own_group() {
+            self.set_foreground(group);
         }
     }
 
@@ -107,9 +131,11 @@ impl Terminal {
     }
 }
 
-/// Whether a signal that this process has received can be a Ctrl-C of its terminal.
-pub fn is_ctrl_c(signal: Signal) -> bool {
-    signal == Signal::INT && Terminal::open().is_some_and(|it| it.is_foreground(getpgrp()))
+/// The process group of this process. `None` if it belongs to an outer PID namespace, where it has
+/// no id that this process could use.
+pub(super) fn own_group() -> Option<Pid> {
+    // SAFETY: the call takes no pointer. rustix's function does not allow for the result 0.
+    Pid::from_raw(unsafe { libc::getpgrp() })
 }
 
 /// Makes `command` ignore SIGTSTP. If that suspended it on its way to another process group, nothing
@@ -132,21 +158,15 @@ pub(super) fn allow_background_output() {
 /// Suspends this process as Ctrl-Z does, with its process group if `whole_job`. Returns when it is
 /// continued, or at once if there is no shell that could continue it.
 pub(super) fn suspend(whole_job: bool) {
-    let caught = set_action(Signal::TSTP, libc::SIG_DFL);
-    let _ = match whole_job {
+    let _ = with_action(Signal::TSTP, libc::SIG_DFL, || match whole_job {
         true => kill_current_process_group(Signal::TSTP),
         false => kill_process(getpid(), Signal::TSTP),
-    };
-    // SAFETY: the action is the one that the signal had before.
-    unsafe { libc::sigaction(libc::SIGTSTP, &caught, std::ptr::null_mut()) };
+    });
 }
 
 /// Sends `signal` to the other processes of this group, such as the script that runs this command.
 pub(super) fn signal_callers(signal: Signal) {
-    let caught = set_action(signal, libc::SIG_IGN);
-    let _ = kill_current_process_group(signal);
-    // SAFETY: the action is the one that the signal had before.
-    unsafe { libc::sigaction(signal.as_raw(), &caught, std::ptr::null_mut()) };
+    let _ = with_action(signal, libc::SIG_IGN, || kill_current_process_group(signal));
 }
 
 /// Lets the [`TERMINAL_SIGNALS`] kill this process only if the terminal sent them.
@@ -184,17 +204,4 @@ fn is_terminal(sender: libc::pid_t) -> bool {
     // exited.
     let session = |pid| unsafe { libc::getsid(pid) };
     sender == 0 || (cfg!(target_os = "macos") && ![-1, session(0)].contains(&session(sender)))
-}
-
-/// Sets `SIG_DFL` or `SIG_IGN`, and returns the previous action.
-fn set_action(signal: Signal, action: libc::sighandler_t) -> libc::sigaction {
-    // SAFETY: zeros are a valid action, both pointers are valid, and the new action names no
-    // function.
-    unsafe {
-        let mut new = MaybeUninit::<libc::sigaction>::zeroed().assume_init();
-        let mut previous = new;
-        new.sa_sigaction = action;
-        libc::sigaction(signal.as_raw(), &new, &mut previous);
-        previous
-    }
 }

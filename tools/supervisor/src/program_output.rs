@@ -38,7 +38,7 @@ impl ProgramOutput {
     /// Connects the outputs of `command` to pipes. The pipes close only after `command` is dropped.
     ///
     /// # Errors
-    /// The pipes could not be created.
+    /// The pipes or the threads could not be created.
     pub fn of(command: &mut Command) -> io::Result<ProgramOutput> {
         let tail: Arc<Mutex<Vec<u8>>> = Arc::default();
         let (stopped, stop) = io::pipe()?;
@@ -51,7 +51,7 @@ impl ProgramOutput {
                 tail: tail.clone(),
                 failure: None,
             };
-            thread::spawn(move || {
+            let spawned = thread::Builder::new().spawn(move || {
                 let copied = copy(from, &mut tee, &stopped);
                 let failure = copied.err().or(tee.failure);
                 if let Some(failure) = failure.filter(|it| it.kind() != ErrorKind::BrokenPipe) {
@@ -59,6 +59,7 @@ impl ProgramOutput {
                     let _ = failed.try_send(failure);
                 }
             });
+            spawned.map_err(no_thread)?;
             io::Result::Ok(writer)
         };
         command.stdout(pipe_to(io::stdout().as_fd())?);
@@ -100,6 +101,17 @@ impl ProgramOutput {
         let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
         (std::mem::take(&mut tail), failure)
     }
+}
+
+/// Linux refuses threads to a process whose children belong to another PID namespace.
+fn no_thread(error: io::Error) -> io::Error {
+    let advice = match error.kind() {
+        ErrorKind::InvalidInput => "; `unshare --pid` needs `--fork`",
+        _ => "",
+    };
+    io::Error::other(format!(
+        "cannot start a thread for the program's output: {error}{advice}"
+    ))
 }
 
 /// Copies until the pipe `from` or the pipe `stopped` ends. Then it closes `from`, so that a

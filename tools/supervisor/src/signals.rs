@@ -1,9 +1,8 @@
 //! The signals that this process receives: those that ask it to stop, and those that it catches for
 //! its program.
 
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::io;
-use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::Poll;
@@ -11,6 +10,11 @@ use std::task::Poll;
 use rustix::process::Signal;
 use signal_hook::flag::register_conditional_shutdown;
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
+
+use super::ctrl_c;
+use super::disposition::{is_ignored, set_blocked};
+
+const STOP: [Signal; 2] = [Signal::INT, Signal::TERM];
 
 /// The other signals that terminals and supervisors send. SIGTSTP and SIGTTIN would suspend this
 /// process, and all others except SIGWINCH would end it.
@@ -37,43 +41,61 @@ static EXITS_ON_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(tr
 /// A signal handler could not be installed.
 pub fn exit_on_signal_as_pid_1() -> io::Result<()> {
     if std::process::id() == 1 {
-        for signal in [libc::SIGINT, libc::SIGTERM] {
+        for signal in STOP.into_iter().filter(|&it| !is_ignored(it)) {
+            let signal = signal.as_raw();
             register_conditional_shutdown(signal, 128 + signal, EXITS_ON_SIGNAL.clone())?;
         }
     }
     Ok(())
 }
 
-/// Terminates this process with SIGINT. After Ctrl-C, bash stops a script only if its command has
-/// died that way. Returns if this process is PID 1, which the signal cannot terminate.
-pub fn die_of_sigint() {
-    // SAFETY: the calls take no pointer, and the new action names no function.
-    unsafe {
-        libc::signal(libc::SIGINT, libc::SIG_DFL);
-        libc::raise(libc::SIGINT);
-    }
+/// Listens for the exit or suspension of any child process, also if the caller has blocked SIGCHLD.
+///
+/// # Errors
+/// The signal handler could not be installed.
+pub(super) fn child_signals() -> io::Result<Signals> {
+    set_blocked(Signal::CHILD, false);
+    signal(SignalKind::child())
 }
 
 /// The signals that ask this program to stop: SIGINT, SIGTERM, and on request SIGHUP.
-pub struct StopSignals {
-    interrupt: Signals,
-    terminate: Signals,
-    hangup: Option<Signals>,
-}
+pub struct StopSignals(Caught);
 
 impl StopSignals {
-    /// Starts to listen. From then on the signals no longer end the program by themselves.
+    /// Starts to listen, as etcdctl does also to signals that were ignored. From then on the
+    /// signals no longer end the program by themselves.
     ///
     /// # Errors
     /// The signal handler could not be installed.
     pub fn listen() -> io::Result<StopSignals> {
-        let signals = StopSignals {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-            hangup: None,
-        };
-        EXITS_ON_SIGNAL.store(false, Ordering::SeqCst);
+        StopSignals::listen_to(STOP)
+    }
+
+    /// Like [`StopSignals::listen`], but ignored signals stay ignored. A shell ignores SIGINT for a
+    /// script's background jobs, so that they survive Ctrl-C.
+    ///
+    /// # Errors
+    /// The signal handler could not be installed.
+    pub fn unless_ignored() -> io::Result<StopSignals> {
+        StopSignals::listen_to(STOP.into_iter().filter(|&it| !is_ignored(it)))
+    }
+
+    /// Like [`StopSignals::unless_ignored`], for a command that runs a program. It also prepares
+    /// [`die_of_unhandled_ctrl_c`](crate::die_of_unhandled_ctrl_c).
+    ///
+    /// # Errors
+    /// The signal handler could not be installed.
+    pub fn for_program() -> io::Result<StopSignals> {
+        let signals = StopSignals::unless_ignored()?;
+        ctrl_c::record()?;
         Ok(signals)
+    }
+
+    fn listen_to(kinds: impl IntoIterator<Item = Signal>) -> io::Result<StopSignals> {
+        let mut caught = Caught::default();
+        kinds.into_iter().try_for_each(|kind| caught.add(kind))?;
+        EXITS_ON_SIGNAL.store(false, Ordering::SeqCst);
+        Ok(StopSignals(caught))
     }
 
     /// Makes [`StopSignals::next_signal`] return SIGHUP too.
@@ -81,8 +103,7 @@ impl StopSignals {
     /// # Errors
     /// The signal handler could not be installed.
     pub fn include_hangup(&mut self) -> io::Result<()> {
-        self.hangup = Some(signal(SignalKind::hangup())?);
-        Ok(())
+        self.0.add(Signal::HUP)
     }
 
     /// Waits for the next signal.
@@ -92,17 +113,7 @@ impl StopSignals {
 
     /// Waits for the next signal, and returns it.
     pub async fn next_signal(&mut self) -> Signal {
-        let hangup = async {
-            match &mut self.hangup {
-                Some(hangup) => hangup.recv().await,
-                None => pending().await,
-            }
-        };
-        tokio::select! {
-            _ = hangup => Signal::HUP,
-            _ = self.interrupt.recv() => Signal::INT,
-            _ = self.terminate.recv() => Signal::TERM,
-        }
+        self.0.next().await
     }
 
     /// Waits for the next SIGINT, and ignores SIGTERM meanwhile.
@@ -112,7 +123,7 @@ impl StopSignals {
 }
 
 /// The signals that this process catches while it has a program, apart from the [`StopSignals`].
-pub(super) struct ProgramSignals(Vec<(Signal, Signals)>);
+pub(super) struct ProgramSignals(Caught);
 
 impl ProgramSignals {
     /// Starts to listen to all of them that are not ignored.
@@ -120,19 +131,34 @@ impl ProgramSignals {
     /// # Errors
     /// A signal handler could not be installed.
     pub(super) fn listen() -> io::Result<ProgramSignals> {
-        let mut caught = Vec::new();
+        let mut caught = Caught::default();
         for kind in FOR_PROGRAM.into_iter().filter(|&kind| !is_ignored(kind)) {
-            caught.push((kind, signal(SignalKind::from_raw(kind.as_raw()))?));
+            caught.add(kind)?;
         }
-        // An emulator may keep some of these for itself.
         for kind in of_this_system().filter(|&kind| !is_ignored(kind)) {
-            let signals = signal(SignalKind::from_raw(kind.as_raw())).ok();
-            caught.extend(signals.map(|signals| (kind, signals)));
+            // An emulator may keep some of these for itself.
+            let _ = caught.add(kind);
         }
         Ok(ProgramSignals(caught))
     }
 
     pub(super) async fn next(&mut self) -> Signal {
+        self.0.next().await
+    }
+}
+
+/// Signals that have a handler.
+#[derive(Default)]
+struct Caught(Vec<(Signal, Signals)>);
+
+impl Caught {
+    fn add(&mut self, kind: Signal) -> io::Result<()> {
+        let signals = signal(SignalKind::from_raw(kind.as_raw()))?;
+        self.0.push((kind, signals));
+        Ok(())
+    }
+
+    async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut signals = self.0.iter_mut();
             let arrived =
@@ -155,17 +181,4 @@ fn of_this_system() -> impl Iterator<Item = Signal> {
 #[cfg(not(target_os = "linux"))]
 fn of_this_system() -> impl Iterator<Item = Signal> {
     std::iter::empty()
-}
-
-/// Whether this process was started with the signal ignored, as by `nohup`. The program must
-/// inherit that.
-pub fn is_ignored(signal: Signal) -> bool {
-    let mut action = MaybeUninit::<libc::sigaction>::zeroed();
-    // SAFETY: without a new action, `sigaction` only writes the current one. If it fails, zeros are
-    // a valid action.
-    let action = unsafe {
-        libc::sigaction(signal.as_raw(), std::ptr::null(), action.as_mut_ptr());
-        action.assume_init()
-    };
-    action.sa_sigaction == libc::SIG_IGN
 }

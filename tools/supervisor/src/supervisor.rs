@@ -8,19 +8,19 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
-use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::signal::unix::Signal as Signals;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::error::Error;
 use super::groups::Groups;
-use super::health_command;
 use super::job_control::{self, Terminal};
-use super::signals::{ProgramSignals, StopSignals};
+use super::signals::{ProgramSignals, StopSignals, child_signals};
 use super::watchdog::{GROUP_POLL_INTERVAL, Sentinel, Watchdog};
+use super::{ctrl_c, health_command, inherited};
 
 /// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to
-/// leave the group as a daemon. It is also the longest wait after SIGKILL, because a zombie that
-/// nothing reaps stays in its group.
+/// leave the group as a daemon. It is also how long a process may outlast a signal before it is
+/// reported, and the longest wait for a zombie that nothing reaps.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How long the rest of the group has between SIGTERM and SIGKILL.
@@ -29,6 +29,9 @@ const LEFTOVER_GRACE: Duration = Duration::from_secs(5);
 /// How often to look whether this process is in the foreground again. A shell sends no signal to a
 /// job that runs.
 const FOREGROUND_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The most processes that one message lists.
+const MAX_LISTED: usize = 5;
 
 /// What a program is, which decides who gets a signal.
 #[derive(Clone, Copy)]
@@ -85,6 +88,9 @@ pub struct Supervisor {
     /// The program got a SIGINT from the terminal or through this process.
     got_sigint: bool,
     group_has_sigterm: bool,
+    /// When to look for processes that a signal to stop could not reach.
+    next_reach_check: Option<Instant>,
+    has_reported_unstopped: bool,
     /// SIGTSTP was passed on, and this process follows when the program is suspended.
     is_suspending: bool,
     waits_for_terminal: bool,
@@ -98,7 +104,7 @@ impl Supervisor {
     pub fn start(mut command: Command, role: Role, notify: fn(&str)) -> Result<Supervisor, Error> {
         let terminal = Terminal::open();
         // Listen before the program starts, so that its end is not missed.
-        let children = signal(SignalKind::child())?;
+        let children = child_signals()?;
         let signals = ProgramSignals::listen()?;
         // Adopt the program's orphans. If a container's first process reaps none, their group would
         // never end.
@@ -121,6 +127,7 @@ impl Supervisor {
         if let Some(terminal) = foreground {
             terminal.give_at_start(&mut command);
         }
+        inherited::pass_on(&mut command);
         let program = command.get_program().into();
         let spawned = command.process_group(0).spawn();
         drop(command);
@@ -158,6 +165,8 @@ impl Supervisor {
             was_asked_to_stop: false,
             got_sigint: false,
             group_has_sigterm: false,
+            next_reach_check: None,
+            has_reported_unstopped: false,
             is_suspending: false,
             waits_for_terminal: false,
         })
@@ -177,10 +186,12 @@ impl Supervisor {
                 return Ok(status);
             }
             reaped?;
+            self.check_reach();
             tokio::select! {
                 _ = self.children.recv() => {}
                 signal = self.signals.next() => self.pass_on(signal),
                 () = sleep(FOREGROUND_POLL_INTERVAL), if self.waits_for_terminal => self.give_terminal(),
+                () = sleep(LINGER), if self.next_reach_check.is_some() => {}
             }
         }
     }
@@ -209,6 +220,7 @@ impl Supervisor {
         self.got_sigint |= signal == Signal::INT;
         self.dismiss_sentinel();
         self.send(signal);
+        self.next_reach_check.get_or_insert(Instant::now() + LINGER);
         // A suspended program would not react.
         self.send_to_group(Signal::CONT);
     }
@@ -231,20 +243,27 @@ impl Supervisor {
         }
     }
 
-    /// Kills the group.
+    /// Kills the group, and waits for those of its processes that SIGKILL does not stop.
     pub(super) async fn kill(&mut self) {
-        // Again and again, because a process may create a group while the others are being killed.
-        let killed = async {
-            self.send_to_group(Signal::KILL);
-            while timeout(GROUP_POLL_INTERVAL * 5, self.group_ended())
-                .await
-                .is_err()
-            {
-                self.send_to_group(Signal::KILL);
+        while timeout(LINGER, self.kill_until_ended()).await.is_err() {
+            let survivors = self.groups.survivors();
+            if survivors.is_empty() {
+                break;
             }
-        };
-        let _ = timeout(LINGER, killed).await;
+            self.report_unstopped(&survivors, "SIGKILL has had no effect");
+        }
         self.end_supervision();
+    }
+
+    async fn kill_until_ended(&mut self) {
+        // Again and again, because a process may create a group while the others are being killed.
+        loop {
+            self.send_to_group(Signal::KILL);
+            let ended = timeout(GROUP_POLL_INTERVAL * 5, self.group_ended());
+            if ended.await.is_ok() {
+                return;
+            }
+        }
     }
 
     /// A script may end without stopping what it has started, and a server may crash and leave its
@@ -260,6 +279,7 @@ impl Supervisor {
         if !self.group_has_sigterm {
             self.send_to_group(Signal::TERM);
             self.send_to_group(Signal::CONT);
+            self.next_reach_check.get_or_insert(Instant::now() + LINGER);
         }
         // The sender of a stop signal has a time limit of its own.
         if self.was_asked_to_stop {
@@ -273,7 +293,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the group has no process that this one may signal.
+    /// Waits until the group has no process.
     async fn group_ended(&mut self) {
         loop {
             // An orphan stays in its group until it is reaped. An error means that there is no
@@ -282,8 +302,34 @@ impl Supervisor {
             if self.groups.have_ended() {
                 return;
             }
+            self.check_reach();
             sleep(GROUP_POLL_INTERVAL).await;
         }
+    }
+
+    /// Reports the processes that should stop, but that no signal of this one reaches. It allows
+    /// some time, because `sudo` relays signals to its command.
+    fn check_reach(&mut self) {
+        let now = Instant::now();
+        if !self.has_reported_unstopped && self.next_reach_check.is_some_and(|due| due <= now) {
+            self.next_reach_check = Some(now + LINGER);
+            let processes = self.groups.out_of_reach();
+            self.report_unstopped(&processes, "no permission to signal another user's process");
+        }
+    }
+
+    /// Tells the user once what this command waits for.
+    fn report_unstopped(&mut self, processes: &[String], cause: &str) {
+        if processes.is_empty() || std::mem::replace(&mut self.has_reported_unstopped, true) {
+            return;
+        }
+        let mut list = processes[..processes.len().min(MAX_LISTED)].join(", ");
+        if processes.len() > MAX_LISTED {
+            list += &format!(" and {} more", processes.len() - MAX_LISTED);
+        }
+        (self.notify)(&format!(
+            "warning: cannot stop {list}: {cause}; waiting until the program's processes have exited"
+        ));
     }
 
     /// Ends the supervision of a group that has ended.
@@ -300,7 +346,7 @@ impl Supervisor {
         while let Some((pid, status)) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)? {
             match (pid == self.pid, status.stopped()) {
                 (true, true) => self.follow_suspension(status),
-                (true, false) => self.status = Some(ExitStatus::from_raw(status.as_raw())),
+                (true, false) => self.record_exit(ExitStatus::from_raw(status.as_raw())),
                 // Once a process has been reaped, its id may belong to another one.
                 (false, false) => {
                     drop(self.watchdog.take_if(|it| it.pid() == pid));
@@ -313,6 +359,13 @@ impl Supervisor {
             }
         }
         Ok(())
+    }
+
+    fn record_exit(&mut self, status: ExitStatus) {
+        self.status = Some(status);
+        if self.got_sigint && !self.was_interrupted() {
+            ctrl_c::mark_handled();
+        }
     }
 
     /// Call it before the group gets a signal that would kill the sentinel.

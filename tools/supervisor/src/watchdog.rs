@@ -22,6 +22,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use super::groups::Groups;
 use super::job_control;
+use super::process::Process;
 
 /// The name under which this binary is a watchdog. `pkill -f keystead` must not match it.
 pub const WATCHDOG_NAME: &str = "program-watchdog";
@@ -202,7 +203,7 @@ fn run_sentinel() -> ExitCode {
 /// Its reader may have died with the command, and SIGPIPE would then end the program at its first
 /// message, before it has cleaned up.
 fn keep_open(program: Pid, fd: i32) -> Option<File> {
-    let path = PathBuf::from(format!("/proc/{}/fd/{fd}", program.as_raw_pid()));
+    let path = PathBuf::from(format!("/proc/{}/fd/{fd}", Process::of(program)?.id));
     path.metadata().ok().filter(|it| it.file_type().is_fifo())?;
     let mut options = File::options();
     options

@@ -90,7 +90,11 @@ impl Lock {
                 "the time to stop must lie inside the lease: --ttl must be at least {MAX_GRACE_DIVISOR} times --grace"
             )));
         }
-        let mut signals = StopSignals::listen()?;
+        let mut signals = match program {
+            // Scripts for etcdctl release the lock of a background job with `kill -INT`.
+            [] => StopSignals::listen()?,
+            _ => StopSignals::for_program()?,
+        };
         let client = context.client_for(program.first())?;
         let lock = client.lock(bytes(name)).with_ttl(ttl);
         let acquired = tokio::select! {

@@ -113,7 +113,10 @@ impl RegisterCommand {
         };
         let client = context.client_for(self.program.first())?;
         let registrar = Registrar::new(client, register, check, notice);
-        let mut signals = StopSignals::listen()?;
+        let mut signals = match self.program.is_empty() {
+            true => StopSignals::unless_ignored()?,
+            false => StopSignals::for_program()?,
+        };
         if self.program.is_empty() && !is_ignored(Signal::HUP) {
             signals.include_hangup()?;
         }
