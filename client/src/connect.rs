@@ -120,6 +120,10 @@ impl ClientBuilder {
         if self.options.credentials != before.credentials {
             self.extras.profile = self.extras.profile.map(LiveProfile::without_login);
         }
+        #[cfg(feature = "tls")]
+        if self.options.tls != before.tls {
+            self.extras.connector = Default::default();
+        }
         self
     }
 

@@ -1,7 +1,9 @@
 """A program with a user of its own, on a cluster of `keystead init`."""
 
 import pickle
+import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 import testbed
@@ -52,6 +54,46 @@ def test_a_namespace_keeps_a_job_within_the_keys_of_its_user(cluster):
     with keystead.Client(profile=cluster / "worker", namespace="app/", deadline=60, lazy=True) as client:
         report = client.job("report", every="1h", tick=lambda: keystead.Tick.scheduled(1))(lambda: "ran")
         assert [report(), report()] == ["ran", None]
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        "client = connect(profile=profile); client.get(key)",
+        "client = connect(endpoints, ca=profile / 'ca.crt', cert=profile / 'client.crt', key=profile / 'client.key'); client.get(key)",
+        "client = connect(profile=profile)",
+        "listed.write_text('https://127.0.0.1:' + sys.argv[2]); client = connect(profile=profile); "
+        "listed.write_text(endpoints); client.get(key)",
+    ],
+    ids=["profile", "files", "never-connected", "moved-cluster"],
+)
+def test_a_forked_child_that_drops_its_privileges_keeps_its_credentials(
+    cluster: Path, tmp_path: Path, start: str
+) -> None:
+    program = f"""
+        import functools, logging, os, pathlib, sys, keystead
+        from testbed import until
+
+        logging.disable()
+        connect = functools.partial(keystead.Client, deadline=60, dial_timeout=60, lazy=True)
+        profile, key = pathlib.Path(sys.argv[1]), "app/" + sys.argv[1]
+        listed = profile / "endpoints"
+        with connect(profile=profile) as first:
+            endpoints = first.endpoints[0]
+        {start}
+        config = client.config(key, int, default=1) if "client.get" in {start!r} else None
+        if (child := os.fork()) == 0:
+            profile.chmod(0)
+            if os.getuid() == 0:
+                os.setuid(65534)
+            client.put(key, "2")
+            until(lambda: config is None or (config.current, config.error) == (2, None), "the child's value")
+            os._exit(0)
+        status = os.waitpid(child, 0)[1]
+        profile.chmod(0o700)
+        assert status == 0
+        """
+    run(program, str(shutil.copytree(cluster / "worker", tmp_path / "worker")), str(testbed.free_port()))
 
 
 def test_a_forked_child_logs_in_during_a_second_rotation_of_the_password(pausable, tmp_path):

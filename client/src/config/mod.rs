@@ -3,6 +3,7 @@
 
 pub(crate) mod compat;
 pub(crate) mod endpoints;
+pub(crate) mod inherited;
 #[cfg(feature = "serde")]
 pub(crate) mod option_text;
 pub(crate) mod options;

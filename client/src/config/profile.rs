@@ -1,16 +1,16 @@
 //! Profiles: directories with the endpoints of a cluster and the certificate of one user.
 //! `keystead init` and `keystead cert user` write them, and only this file reads them.
 
-use std::fmt::{self, Display};
+use std::fmt::Display;
 use std::io;
 use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::config::endpoints::split_endpoints;
+use crate::config::inherited::Inherited;
 use crate::text_file;
 use crate::types::error::{Error, Result};
-use crate::types::mutex::Mutex;
 
 /// The environment variable that names a profile.
 pub const VARIABLE: &str = "KEYSTEAD_PROFILE";
@@ -106,19 +106,10 @@ pub(crate) struct LiveProfile {
     first_ca_ids: Vec<String>,
     /// The cluster that last responded to a client with this profile, or 0.
     pub(crate) cluster_id: Arc<AtomicU64>,
-    accepted_login: Arc<AcceptedLogin>,
-}
-
-/// The user and password that a cluster has last accepted from a client with this profile. Nothing
-/// waits for the lock, because a forked child may have inherited it in the locked state.
-#[derive(Default)]
-struct AcceptedLogin(Mutex<Option<(String, String)>>);
-
-/// Leaves the password out.
-impl fmt::Debug for AcceptedLogin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AcceptedLogin").finish_non_exhaustive()
-    }
+    /// The user and password that a cluster has last accepted from a client with this profile.
+    accepted_login: Inherited<(String, String)>,
+    /// The endpoints that a client has last read from this profile.
+    last_endpoints: Inherited<Vec<String>>,
 }
 
 impl LiveProfile {
@@ -135,7 +126,8 @@ impl LiveProfile {
             has_tls_files: profile.has_tls_files(),
             first_ca_ids: ca_ids(&profile.dir),
             cluster_id: Arc::default(),
-            accepted_login: Arc::default(),
+            accepted_login: Inherited::default(),
+            last_endpoints: Inherited::default(),
             dir: profile.dir,
             is_failing: Arc::default(),
         })
@@ -161,9 +153,13 @@ impl LiveProfile {
             if self.has_tls_files && !profile.has_tls_files() {
                 return Err(Error::invalid("its TLS files are missing"));
             }
-            parse(&profile.endpoints)
+            parse(&profile.endpoints).inspect(|_| self.last_endpoints.record(profile.endpoints))
         };
         self.has_endpoints.then(|| self.read(take))?
+    }
+
+    pub(crate) fn last_endpoints(&self) -> Option<Vec<String>> {
+        self.last_endpoints.get().filter(|_| self.has_endpoints)
     }
 
     pub(crate) fn login(&self) -> Option<(String, String)> {
@@ -171,17 +167,13 @@ impl LiveProfile {
     }
 
     pub(crate) fn accepted_login(&self) -> Option<(String, String)> {
-        let accepted = self
-            .accepted_login
-            .0
-            .try_lock()
-            .filter(|_| self.has_login)?;
-        accepted.clone()
+        self.accepted_login.get().filter(|_| self.has_login)
     }
 
     pub(crate) fn record_accepted_login(&self, user: &str, password: &str) {
-        if let Some(mut accepted) = self.accepted_login.0.try_lock().filter(|_| self.has_login) {
-            *accepted = Some((user.to_owned(), password.to_owned()));
+        if self.has_login {
+            let login = (user.to_owned(), password.to_owned());
+            self.accepted_login.record(login);
         }
     }
 

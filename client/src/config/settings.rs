@@ -37,6 +37,9 @@ pub(crate) struct Settings {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Extras {
     pub pem: Pem,
+    /// What was read from the files of [`Settings::tls`].
+    #[cfg(feature = "tls")]
+    pub connector: super::inherited::Inherited<std::sync::Arc<keystead_tls::Connector>>,
     pub profile: Option<LiveProfile>,
     pub executor: Option<Executor>,
     pub has_no_spare: bool,

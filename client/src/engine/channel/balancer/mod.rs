@@ -109,7 +109,9 @@ impl Balancer {
     /// # Errors
     /// `InvalidArgument`: an endpoint or a certificate is not valid, or there is no endpoint.
     pub(super) fn new(settings: &Settings, prober: Prober) -> Result<Balancer> {
-        let seeds = Seeds::parse(&settings.endpoints)?;
+        let profile = settings.extras.profile.as_ref();
+        let inherited = profile.and_then(LiveProfile::last_endpoints);
+        let seeds = Seeds::parse(inherited.as_ref().unwrap_or(&settings.endpoints))?;
         let options = PolicyOptions {
             dial_timeout: settings.dial,
             keeps_spare: !settings.extras.has_no_spare,

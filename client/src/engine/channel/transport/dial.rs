@@ -61,7 +61,7 @@ impl Dialler {
         let user_agent = format!("{program} keystead-client/{}", env!("CARGO_PKG_VERSION"));
         Ok(Dialler {
             keepalive: Arc::new(Mutex::new(Keepalive { interval, timeout })),
-            encryption: Encryption::new(settings.tls.clone(), &settings.extras.pem, "h2")?,
+            encryption: Encryption::new(settings.tls.clone(), &settings.extras, "h2")?,
             user_agent: HeaderValue::from_bytes(user_agent.trim_start().as_bytes()).ok(),
             cluster_check: ClusterCheck::new(settings.extras.profile.clone()),
             sink: settings.telemetry.clone(),

@@ -10,7 +10,8 @@ use tokio::task::JoinSet;
 
 use super::dial::open_socket;
 use super::tls::Encryption;
-use crate::config::options::{Pem, Tls};
+use crate::config::options::Tls;
+use crate::config::settings::Extras;
 use crate::engine::channel::endpoint::address::Address;
 use crate::types::error::Result;
 
@@ -30,7 +31,7 @@ impl HttpDialler {
     pub fn new(endpoint: &str, tls: Tls) -> Result<HttpDialler> {
         Ok(HttpDialler {
             address: Address::parse(endpoint)?,
-            encryption: Encryption::new(tls, &Pem::default(), "http/1.1")?.into(),
+            encryption: Encryption::new(tls, &Extras::default(), "http/1.1")?.into(),
         })
     }
 

@@ -3,7 +3,8 @@
 
 use std::io;
 
-use crate::config::options::{Pem, Tls};
+use crate::config::options::Tls;
+use crate::config::settings::Extras;
 use crate::engine::channel::endpoint::address::NEEDS_TLS;
 use crate::types::error::Result;
 
@@ -13,7 +14,7 @@ pub(crate) struct Encryption;
 pub(crate) enum Validity {}
 
 impl Encryption {
-    pub(crate) fn new(_: Tls, _: &Pem, _alpn: &'static str) -> Result<Encryption> {
+    pub(crate) fn new(_: Tls, _: &Extras, _alpn: &'static str) -> Result<Encryption> {
         Ok(Encryption)
     }
 

@@ -16,7 +16,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use self::certificate_expiry::{ExpiryWarning, left_secs};
-use crate::config::options::{Pem, Tls};
+use crate::config::inherited::Inherited;
+use crate::config::options::Tls;
+use crate::config::settings::Extras;
 use crate::types::error::{Error, Result};
 use crate::types::mutex::Mutex;
 
@@ -29,21 +31,31 @@ pub(crate) struct Encryption {
     settings: ConnectorSettings,
     /// `None` until the files were read without an error for the first time.
     connector: Mutex<Option<Arc<Connector>>>,
+    inherited: Inherited<Arc<Connector>>,
     expiry: ExpiryWarning,
 }
 
 impl Encryption {
     /// # Errors
-    /// `InvalidArgument`: `pem` is not valid. Unlike a file, it cannot be corrected later.
-    pub(crate) fn new(options: Tls, pem: &Pem, alpn: &'static str) -> Result<Encryption> {
+    /// `InvalidArgument`: PEM text is not valid. Unlike a file, it cannot be corrected later.
+    pub(crate) fn new(options: Tls, extras: &Extras, alpn: &'static str) -> Result<Encryption> {
+        let has_files = options.ca.is_some() || options.identity.is_some();
         let settings = connector_settings(options, alpn);
-        let (ca, identity) = (pem.ca.clone(), pem.identity.clone());
-        let from_memory = || Connector::with_pem(settings.clone(), ca, identity);
-        let connector = (!pem.is_empty()).then(from_memory).transpose();
-        let connector = connector.map_err(|error| Error::invalid(error.to_string()))?;
+        let (pem, inherited) = (&extras.pem, extras.connector.clone());
+        let connector = if !pem.is_empty() {
+            let read = Connector::with_pem(settings.clone(), pem.ca.clone(), pem.identity.clone());
+            Some(Arc::new(read.map_err(|it| Error::invalid(it.to_string()))?))
+        } else if has_files {
+            // A daemon may drop its privileges before it first reaches a member. If this fails,
+            // each handshake tries again and reports the error.
+            inherit_or_read(&inherited, settings.clone()).ok()
+        } else {
+            None
+        };
         Ok(Encryption {
             settings,
-            connector: Mutex::new(connector.map(Arc::new)),
+            connector: Mutex::new(connector),
+            inherited,
             expiry: ExpiryWarning::default(),
         })
     }
@@ -87,13 +99,26 @@ impl Encryption {
         if let Some(connector) = &*self.connector.lock() {
             return Ok(connector.clone());
         }
-        let settings = self.settings.clone();
-        let connector = spawn_blocking(move || Connector::new(settings)).await?;
+        let (inherited, settings) = (self.inherited.clone(), self.settings.clone());
+        let connector = spawn_blocking(move || inherit_or_read(&inherited, settings)).await?;
         let unusable = |error| io::Error::new(io::ErrorKind::PermissionDenied, error);
-        let connector = Arc::new(connector.map_err(unusable)?);
+        let connector = connector.map_err(unusable)?;
         *self.connector.lock() = Some(connector.clone());
         Ok(connector)
     }
+}
+
+/// Takes the certificates that another client of the same builder has read, or else reads them.
+fn inherit_or_read(
+    inherited: &Inherited<Arc<Connector>>,
+    settings: ConnectorSettings,
+) -> io::Result<Arc<Connector>> {
+    if let Some(connector) = inherited.get() {
+        return Ok(connector);
+    }
+    let connector = Arc::new(Connector::new(settings)?);
+    inherited.record(connector.clone());
+    Ok(connector)
 }
 
 /// The error for a failed TLS handshake. Ports without TLS respond to it with text or close the
