@@ -1,6 +1,6 @@
 //! Names the shared library as programs look it up, and keeps it loaded, because its threads never
-//! end. src/signal_pipe.rs explains the wrapped functions, and src/last_exit_handler.rs the file in
-//! C.
+//! end. src/signal_pipe.rs and src/loader.rs explain the wrapped functions, and
+//! src/last_exit_handler.rs the file in C.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -11,6 +11,7 @@ fn main() {
         "linux" => {
             link(&format!("-soname,libkeystead.so.{major},-z,nodelete"));
             link("--wrap=socketpair,--wrap=fcntl");
+            link("--wrap=__cxa_thread_atexit_impl,--wrap=dlsym");
 
             // Cargo links through the C compiler. A library from the cc crate would come before
             // AWS-LC.

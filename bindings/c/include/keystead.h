@@ -21,8 +21,12 @@
  * Threads: every function may be called from any thread at any time.
  *
  * Fork: a child must not use its parent's handles, which give KS_ERROR_KIND_FORKED there; it connects again, or calls ks_after_fork. The
- * parent's locks stay with the parent. The child may close every inherited descriptor before it connects. No process may close descriptors that
- * the library opened in it.
+ * parent's locks stay with the parent. The child keeps the certificates and passwords that its parent has loaded, so it may drop its
+ * privileges. No process may close descriptors that the library opened in it. So a child that closes every inherited descriptor, as with
+ * closefrom, must do that before its first call, and before its first read of a live configuration in C++.
+ *
+ * Plugins: on Linux, a plugin's constructors and destructors may make calls. dlclose leaves the library loaded, and with it a plugin that
+ * contains the static library. Any other plugin must end its callbacks, also that of ks_set_log, before it is unloaded.
  *
  * Signals: the library installs no handler, raises no SIGPIPE, and its threads block all signals. A signal does not end ks_wait, and a signal
  * handler must not call any function here. It may clear the flag of ks_wait_while, which ends that wait. You can also poll a signalfd
@@ -3549,16 +3553,6 @@ ks_call *ks_session_put(ks_session *session, ks_bytes key, ks_bytes value);
  */
 KS_MUST_USE
 ks_call *ks_session_close(ks_session *session);
-
-/**
- * Opens nothing for the signal pipe, which is the library's only pair of stream sockets.
- */
-int __wrap_socketpair(int domain, int kind, int protocol, int (*pair)[2]);
-
-/**
- * Gives a runtime that duplicates the signal pipe a descriptor of its own, which never becomes readable.
- */
-int __wrap_fcntl(int descriptor, int command, long argument);
 
 /**
  * Prepares runs; `isolation` is a `ks_isolation`. Sends no request. NULL, with an error, if an argument is wrong.

@@ -36,6 +36,9 @@ mod job;
 mod kv;
 mod last_exit_handler;
 mod lease;
+/// cbindgen:ignore
+#[cfg(target_os = "linux")]
+mod loader;
 mod lock;
 mod logs;
 mod maintenance;
@@ -50,6 +53,7 @@ mod running;
 mod server;
 mod services;
 mod session;
+/// cbindgen:ignore
 #[cfg(target_os = "linux")]
 mod signal_pipe;
 mod stm;

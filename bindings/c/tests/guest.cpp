@@ -244,9 +244,6 @@ void the_process_exits_cleanly(const char* program, const std::string& endpoint)
 
 }  // namespace
 
-/// ThreadSanitizer asks this at the start.
-extern "C" const char* __tsan_default_suppressions() { return "called_from_lib:libkeystead.so\n"; }
-
 int main(int count, char** arguments) {
     if (count == 3) {
         exit_as(arguments[1], arguments[2]);
