@@ -2,8 +2,12 @@
 
 import asyncio
 import contextlib
+import gc
 import itertools
+import threading
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import anyio
 import fastapi
@@ -11,6 +15,9 @@ import pytest
 from servers import until
 
 import keystead
+
+# Unless a test expects the warning, its blocks can be told apart.
+pytestmark = pytest.mark.filterwarnings("error:this block cannot be told apart")
 
 
 @pytest.fixture
@@ -77,6 +84,101 @@ def test_interleaved_blocks_of_one_thread_release_their_own_permits(other, forms
     next(blocks[ending], None)
     assert not guards[ending].held and guards[1 - ending].held
     next(blocks[1 - ending], None)
+
+
+def test_a_with_statement_does_not_end_the_block_of_a_generator_that_it_has_started(other: keystead.Client) -> None:
+    semaphore = other.semaphore("s", 2)
+    inner = block(semaphore)
+    with semaphore as mine:
+        theirs = next(inner)
+    assert theirs.held and not mine.held
+    inner.close()
+
+
+def directly(stack: contextlib.ExitStack, manager: Any) -> Any:
+    return stack.enter_context(manager)
+
+
+def on_a_thread_that_ends(stack: contextlib.ExitStack, manager: Any) -> Any:
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(stack.enter_context, manager).result()
+
+
+@pytest.mark.parametrize("enter", [contextlib.ExitStack.enter_context, directly, on_a_thread_that_ends])
+@pytest.mark.parametrize("kind", ["semaphore", "job"])
+def test_blocks_that_cannot_be_told_apart_cause_a_warning(
+    other: keystead.Client, enter: Callable[..., Any], kind: str
+) -> None:
+    makers: dict[str, Callable[[], Any]] = {
+        "semaphore": lambda: other.semaphore("s", 4),
+        "job": lambda: other.job("report", every="1h"),
+    }
+    shared = makers[kind]()
+    with contextlib.ExitStack() as first, contextlib.ExitStack() as second:
+        enter(first, shared)
+        with pytest.warns(RuntimeWarning, match="make one object for each block") as caught:
+            second.enter_context(shared)
+        assert caught[0].filename == __file__
+        # The advice works.
+        second.enter_context(makers[kind]())
+
+
+async def test_async_blocks_that_cannot_be_told_apart_cause_a_warning(other: keystead.Client) -> None:
+    semaphore = other.aio.semaphore("s", 3)
+
+    async def in_own_task() -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            await stack.enter_async_context(semaphore)
+
+    async with contextlib.AsyncExitStack() as stack:
+        await stack.enter_async_context(semaphore)
+        await asyncio.create_task(in_own_task())
+        with pytest.warns(RuntimeWarning, match="cannot be told apart"):
+            await stack.enter_async_context(semaphore)
+
+
+def test_a_with_statement_beside_an_exit_stack_is_refused_if_warnings_are_errors(other: keystead.Client) -> None:
+    semaphore = other.semaphore("s", 2)
+    with contextlib.ExitStack() as stack:
+        guard = stack.enter_context(semaphore)
+        with pytest.raises(RuntimeWarning, match="cannot be told apart"), semaphore:
+            pass
+        until(lambda: len(other.range(prefix="s/")) == 1, "release")
+        assert guard.held
+
+
+@pytest.mark.filterwarnings("ignore:this call blocks the event loop")
+@pytest.mark.parametrize("scheduler", ["thread", "loop"])
+def test_a_holder_that_has_ended_is_not_taken_for_the_caller(
+    other: keystead.Client, scheduler: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def run(work: Callable[[], object]) -> threading.Thread:
+        async def on_loop() -> None:
+            work()
+
+        thread = threading.Thread(target=work if scheduler == "thread" else lambda: asyncio.run(on_loop()))
+        thread.start()
+        return thread
+
+    def request() -> None:
+        with other.lock("x"):
+            done.append(True)
+
+    # A new thread or loop often gets the address of a freed one. Here it always does.
+    schedulers = threading.Thread, asyncio.AbstractEventLoop
+    for module in ("_blocks", "_holding"):
+        monkeypatch.setattr(
+            f"keystead.{module}.id", lambda it: 1 if isinstance(it, schedulers) else id(it), raising=False
+        )
+    done: list[bool] = []
+    holding = block(other.lock("x"))
+    run(holding.__next__).join()
+    gc.collect()
+    requester = run(request)
+    until(lambda: len(other.range(prefix="x/")) == 2 or not requester.is_alive(), "wait")
+    holding.close()
+    requester.join()
+    assert done
 
 
 def test_a_block_that_is_begun_through_a_callback_ends_by_its_thread(other):

@@ -41,7 +41,7 @@ class BlockingAcquirer(Acquirer):
 
     def _acquire(self, request: Request, demand: Demand, timeout: Duration | None, site: Site) -> Any:
         if timeout is None:
-            if holdings_of(site.scheduler, demand) and (guard := self._check_deadlock(request, demand, site)):
+            if holdings_of(site.scheduler_id, demand) and (guard := self._check_deadlock(request, demand, site)):
                 return guard
             if site.is_on_loop:
                 with contextlib.suppress(DeadlineExceeded):

@@ -19,7 +19,12 @@ from ._event_loop import current_loop, current_task
 
 _T = TypeVar("_T")
 _ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _ENTERING = frozenset({"__enter__", "__aenter__"})
+_AMBIGUOUS = (
+    "this block cannot be told apart from the open block of the same object at {0.file}:{0.line}, so the end of one may "
+    "release the other; make one object for each block, as in `stack.enter_context(client.semaphore(name, permits))`"
+)
 
 
 class CallSite(NamedTuple):
@@ -58,22 +63,25 @@ class Site:
     end anywhere, so its site has the whole stack.
     """
 
-    __slots__ = ("_calls", "is_on_loop", "place", "runner", "scheduler")
+    __slots__ = ("_calls", "_has_whole_stack", "is_on_loop", "place", "runner", "scheduler", "scheduler_id")
 
     def __init__(self, *, whole_stack: bool = False) -> None:
         # The application's running functions, innermost first, each with the offset of its current instruction.
         self._calls: dict[tuple[int, int], tuple[CodeType, int]] = {}
         self.place = _UNKNOWN_PLACE
-        self._read_stack(sys._getframe(1), whole_stack)
+        self._has_whole_stack = whole_stack
+        self._read_stack(sys._getframe(1))
 
         loop = current_loop()
         caller = _thread() if loop is None else runner()
         self.is_on_loop = loop is not None
         self.runner = weakref.ref(caller)
-        # Identifies what a blocking call would stop: the running event loop, or else the caller's thread.
-        self.scheduler = id(caller if loop is None else loop)
+        # What a blocking call would stop: the running event loop, or else the caller's thread. Once that is freed,
+        # another may get its id.
+        self.scheduler = self.runner if loop is None else weakref.ref(loop)
+        self.scheduler_id = id(caller if loop is None else loop)
 
-    def _read_stack(self, frame: FrameType | None, whole_stack: bool) -> None:
+    def _read_stack(self, frame: FrameType | None) -> None:
         in_task, needs_caller = False, True
         while frame is not None:
             code = frame.f_code
@@ -86,14 +94,14 @@ class Site:
             if not (module := frame.f_globals.get("__name__", "")).startswith("keystead."):
                 # Unlike a `with` statement, a function such as `ExitStack.enter_context` names the method.
                 if not self._calls and not _ENTERING.isdisjoint(code.co_names):
-                    whole_stack = True
+                    self._has_whole_stack = True
                 self._calls[id(frame), id(code)] = code, frame.f_lasti
                 if self.place is _UNKNOWN_PLACE and module != "contextlib":
                     self.place = CallSite(code.co_filename, frame.f_lineno, module)
 
                 # `follows` looks no further than two functions in a row that are not entering a block.
                 is_entering = code.co_name in _ENTERING
-                if not (whole_stack or is_entering or needs_caller or self.place is _UNKNOWN_PLACE):
+                if not (self._has_whole_stack or is_entering or needs_caller or self.place is _UNKNOWN_PLACE):
                     return
                 needs_caller = is_entering
             frame = frame.f_back
@@ -106,7 +114,22 @@ class Site:
             while frame is not None and (id(frame), id(frame.f_code)) != innermost:
                 frame = frame.f_back
             return frame is not None
-        return caller is not None and not (caller.dead if hasattr(caller, "dead") else caller.done())
+        return not _has_ended(caller)
+
+    def is_in_function_of(self, other: "Site") -> bool:
+        """Whether one running function has made both calls."""
+        return next(iter(self._calls), None) == next(iter(other._calls), None)
+
+    def is_confusable_with(self, earlier: "Site") -> bool:
+        """Whether the end of the earlier block may be taken for the end of the one that the caller begins here."""
+        # A `with` statement ends its own block, and a running thread or task has a stack of its own.
+        if not earlier._has_whole_stack or not (earlier.runner == self.runner or _has_ended(earlier.runner())):
+            return False
+        if not self._has_whole_stack and self.distance(earlier) == sys.maxsize:
+            return False
+        # A suspended generator has a function of its own. All other functions have returned, or run the caller.
+        generator = next((call for call, (code, _) in earlier._calls.items() if code.co_flags & _GENERATOR), None)
+        return generator is None or generator in Site(whole_stack=True)._calls
 
     def distance(self, earlier: "Site") -> int:
         """How many calls lie between this site and the innermost function that it shares with `earlier`."""
@@ -125,6 +148,14 @@ class Site:
             if not entering[depth] and not entering[depth + 1]:
                 break
         return False
+
+
+def _has_ended(runner: Any) -> bool:
+    """Whether a thread, green thread or task has ended. It is None if it has been freed."""
+    if isinstance(runner, threading.Thread):
+        # `is_alive` may yield under gevent, and raise for a thread that Python has not started.
+        return runner not in threading.enumerate()
+    return runner is None or (runner.dead if hasattr(runner, "dead") else runner.done())
 
 
 def _has_gone_on(code: CodeType, before: int, now: int) -> bool:
@@ -151,7 +182,15 @@ class Blocks(Generic[_T]):
         self._open: dict[Site, Block[_T]] = {}
 
     def begin(self, site: Site, acquired: _T, *, scoped: bool = True) -> None:
+        if self._open and scoped:
+            self._warn_if_ambiguous(site)
         self._open[site] = Block(site, acquired, scoped)
+
+    def _warn_if_ambiguous(self, site: Site) -> None:
+        for block in self._open.copy().values():
+            if block.scoped and site.is_confusable_with(block.site):
+                site.place.warn(_AMBIGUOUS.format(block.site.place))
+                return
 
     def own(self) -> _T | None:
         """What the latest open block of the calling thread or task has acquired."""
@@ -185,7 +224,7 @@ def _of_caller(sites: list[Site]) -> Site:
 
     # A `with` statement ends its block in the function that began it.
     here = Site()
-    if own := [site for site in sites if here.distance(site) == 0]:
+    if own := [site for site in sites if here.is_in_function_of(site)]:
         return own[-1]
 
     here = Site(whole_stack=True)

@@ -39,7 +39,7 @@ def suspect_deadlock(demand: Demand, *, blocking: bool) -> SuspectedDeadlock | N
     its event loop from ending their blocks. Sends no request.
     """
     site = Site(whole_stack=True)
-    holdings = holdings_of(site.scheduler, demand)
+    holdings = holdings_of(site.scheduler_id, demand)
 
     def waits_for_caller(holding: Holding) -> bool:
         return site.follows(holding._site) if holding._site.runner == site.runner else blocking and holding._is_scoped

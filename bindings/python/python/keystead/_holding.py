@@ -55,7 +55,7 @@ class Holding(WarnsOnDrop):
         raise NotImplementedError
 
     def _register(self) -> None:
-        self._bucket = _holdings[hash((self._demand[:3], self._site.scheduler)) % _BUCKETS]
+        self._bucket = _holdings[hash((self._demand[:3], self._site.scheduler_id)) % _BUCKETS]
         self._reference: weakref.ref[Holding] = weakref.ref(self, self._bucket.discard)
         self._bucket.add(self._reference)
 
@@ -71,10 +71,10 @@ _BUCKETS = 256
 _holdings: list[set[weakref.ref[Holding]]] = [set() for _ in range(_BUCKETS)]
 
 
-def holdings_of(scheduler: int, demand: Demand) -> list[Holding]:
+def holdings_of(scheduler_id: int, demand: Demand) -> list[Holding]:
     """What a thread or an event loop holds of the lock of `demand`."""
-    if not (bucket := _holdings[hash((demand[:3], scheduler)) % _BUCKETS]):
+    if not (bucket := _holdings[hash((demand[:3], scheduler_id)) % _BUCKETS]):
         return []
     # Another thread may withdraw a holding. Without the GIL, copying a set is atomic and iterating over it is not.
     alive = filter(None, [reference() for reference in bucket.copy()])
-    return [each for each in alive if each._site.scheduler == scheduler and each._demand[:3] == demand[:3]]
+    return [each for each in alive if id(each._site.scheduler()) == scheduler_id and each._demand[:3] == demand[:3]]
