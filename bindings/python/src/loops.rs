@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use keystead_facade::mutex::Mutex;
 use keystead_facade::{Completions, Op};
+use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
 use crate::call::{Call, Settled};
@@ -74,19 +75,33 @@ impl Loop {
     }
 
     /// Completes the futures of all finished calls. The event loop calls this when the descriptor is readable.
+    ///
+    /// A signal handler may raise an exception in a future's method. That is raised last, so that no result is lost.
     fn drain(&self, py: Python<'_>) -> PyResult<()> {
+        let mut interruption = None;
         for (token, result) in self.completions.take() {
             let waiting = self.waiting.lock().futures.remove(&token);
             let Some((future, _)) = waiting else { continue };
             let future = future.into_bound(py);
-            if future.call_method0(intern!(py, "done"))?.is_truthy()? {
+            let is_done = || future.call_method0(intern!(py, "done"))?.is_truthy();
+            if retry_once(is_done, &mut interruption)? {
                 continue;
             }
-            match result(py) {
-                Ok(output) => future.call_method1(intern!(py, "set_result"), (output,))?,
-                Err(error) => future.call_method1(intern!(py, "set_exception"), (error,))?,
+            let (method, argument) = match result(py) {
+                Ok(output) => (intern!(py, "set_result"), output.into_py_any(py)?),
+                Err(error) => (intern!(py, "set_exception"), error.into_py_any(py)?),
             };
+            let complete = || future.call_method1(method, (&argument,));
+            retry_once(complete, &mut interruption)?;
         }
-        Ok(())
+        interruption.map_or(Ok(()), Err)
     }
+}
+
+/// Runs `step` again if it fails, and keeps the first of all errors in `first_error`.
+fn retry_once<T>(step: impl Fn() -> PyResult<T>, first_error: &mut Option<PyErr>) -> PyResult<T> {
+    step().or_else(|error| {
+        first_error.get_or_insert(error);
+        step()
+    })
 }

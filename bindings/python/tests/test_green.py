@@ -1,6 +1,7 @@
 """The sync client under gevent and eventlet. Each test runs its program in a process of its own."""
 
 import textwrap
+from typing import Any
 
 import pytest
 from test_processes import run
@@ -192,3 +193,117 @@ def test_a_forked_child_does_not_silence_the_log_of_its_parent(library, keystead
         "\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.endpoint, prefix
     )
     assert told == ["logged"]
+
+
+@pytest.mark.parametrize("library", ["gevent", "eventlet"])
+def test_every_call_returns_wherever_a_signal_handler_raises(library: str, keystead_member: Any, prefix: str) -> None:
+    program = """
+        import greenlet, time
+        struck = set()
+
+        def strike(frame, event, _):
+            # Handlers run when a function begins, and when native code returns. An exception ends the profiling.
+            point = event, frame.f_code, frame.f_lineno, frame.f_back and frame.f_back.f_code
+            if event in ("call", "c_return") and frame.f_globals["__name__"] == "keystead._green" and point not in struck:
+                struck.add(point)
+                raise greenlet.GreenletExit
+
+        def read():
+            try:
+                client.get("k")
+            except greenlet.GreenletExit:
+                pass
+
+        def stall_hub():
+            # Several results then arrive at once.
+            limit = time.monotonic() + 0.02
+            while time.monotonic() < limit:
+                pass
+
+        client.get("k")
+        known = -1
+        while known < len(struck):
+            known = len(struck)
+            sys.setprofile(strike)
+            threads = [green.spawn(work) for work in (read, read, read, stall_hub)]
+            with green.Timeout(60):
+                until(lambda: all(thread.dead for thread in threads))
+                sys.setprofile(None)
+                client.get("k")
+        print(*{code.co_name for _, code, *_ in struck})
+    """
+    told = run(
+        "\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.endpoint, prefix
+    )
+    assert {"wait", "_read", "done", "set_result"} <= set(told)
+
+
+# How to start each kind of background work, which calls `note`, and what gives it something to do.
+BACKGROUND_WORK = {
+    "config": ("client.put('k', '0'), client.config('k', int, on_change=note)", "client.put('k', '1')"),
+    "watch": ("client.watch('k').on_event(note)", "client.put('k', '1')"),
+    "on_lost": ("(guard := client.lock('x').lock()), guard.on_lost(note)", "client.delete(prefix='x/')"),
+    "candidate": (
+        "client.election('e').lead('me', lambda _, stop: (kept.append(1), stop.wait(), note()))",
+        "until(lambda: len(kept) == 2), [each.close() for each in kept if each != 1]",
+    ),
+    "check": ("client.register('s', 'a:1', check=keystead.Check(note, interval='10ms'))", "noted.clear()"),
+    "log": (
+        "logging.getLogger('keystead').addFilter(note)",
+        "kept.append(client.register('s', '0.0.0.0:1'))",
+    ),
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "library"),
+    [*((kind, "gevent") for kind in BACKGROUND_WORK), *((kind, "eventlet") for kind in ("config", "check", "log"))],
+)
+def test_background_work_outlives_the_native_thread_that_started_it(
+    library: str, kind: str, keystead_member: Any, prefix: str
+) -> None:
+    start, cause = BACKGROUND_WORK[kind]
+    program = f"""
+        from _thread import start_new_thread
+        {PATCHES[library]}
+        import logging, os, sys, keystead
+        kept, noted = [], []
+
+        def note(*_):
+            noted.append(True)
+
+        def start():
+            global client
+            client = keystead.Client(sys.argv[1], namespace=sys.argv[2], deadline=60)
+            kept.append(({start}))
+
+        start_new_thread(start, ())
+        with green.Timeout(60):
+            until(lambda: kept)
+            {cause}
+            until(lambda: noted)
+        os._exit(0)
+    """
+    run(WAITING + textwrap.dedent(program), keystead_member.endpoint, prefix)
+
+
+def test_a_native_thread_leaves_no_descriptor_of_its_hub(keystead_member: Any, prefix: str) -> None:
+    program = """
+        def start_callbacks():
+            for _ in range(20):
+                with client.watch("k") as watch:
+                    watch.on_event(noted.append)
+                    client.put("k", "v")
+                    until(lambda: noted)
+                    noted.clear()
+
+        noted, pool = [], green.get_hub().threadpool
+        pool.apply(lambda: client.get("k"))
+        before = len(os.listdir("/proc/self/fd"))
+        pool.apply(start_callbacks)
+        with green.Timeout(60):
+            until(lambda: len(os.listdir("/proc/self/fd")) < before + 15)
+    """
+    quiet = "import warnings; warnings.simplefilter('ignore')"
+    parts = [PATCHES["gevent"], quiet, CONNECT, WAITING, textwrap.dedent(program)]
+    run("\n".join(parts), keystead_member.endpoint, prefix)

@@ -13,6 +13,9 @@ from test_processes import run
 
 import keystead
 
+GEVENT = "from gevent import monkey; monkey.patch_all()"
+EVENTLET = "import warnings; warnings.simplefilter('ignore'); import eventlet; eventlet.monkey_patch()"
+
 
 def state(config: Any) -> tuple[object, type | None]:
     return config.current, config.error and type(config.error)
@@ -63,6 +66,8 @@ def test_a_configuration_with_a_default_starts_during_an_outage(face: Any, serve
     with server.client() as admin:
         admin.put("workers", "4")
     server.kill()
+    with keystead.Client(server.endpoint, deadline=0.1, lazy=True) as online, pytest.raises(OSError):
+        online.config("workers", int, default=1)
     with face.entered(face.connect(server.endpoint, offline_start=True)) as client:
         with pytest.raises(keystead.Unavailable, match="workers"):
             face.do(client.config("workers", int))
@@ -101,6 +106,69 @@ def test_an_exit_in_the_parser_or_the_callback_does_not_freeze_the_value(other: 
         for value, expected in (("5", (5, None)), ("many", (5, keystead.InvalidArgument)), ("6", (6, None))):
             other.put("workers", value)
             until(lambda expected=expected: state(config) == expected, value)
+
+
+@pytest.mark.parametrize(
+    ("parse", "stored", "expected"),
+    [
+        *((bool, word, True) for word in (b"true", b"True", b"YES", b"on", b"1\n")),
+        *((bool, word, False) for word in (b"false", b"False", b"no", b" off", b"0")),
+        *((bool, word, None) for word in (b"", b"2", b"flase")),
+        (str, "Zürich".encode(), "Zürich"),
+        (str, b"\xff", None),
+        (bytes, b"\xff", b"\xff"),
+        (float, b"0.5", 0.5),
+    ],
+)
+def test_a_builtin_type_reads_what_its_user_means(
+    other: keystead.Client, parse: Any, stored: bytes, expected: object
+) -> None:
+    other.put("setting", stored)
+    with other.config("setting", parse, default=None) as config:
+        assert state(config) == (expected, keystead.InvalidArgument if expected is None else None)
+
+
+def test_a_blocked_callback_shows_in_the_error(other: keystead.Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("keystead._config_follower._BLOCKED_SECS", 0.1, raising=False)
+    may_return = threading.Event()
+    with other.config("workers", int, default=1, on_change=lambda _: may_return.wait(60)) as config:
+        other.put("workers", "4")
+        until(lambda: state(config) == (4, keystead.DeadlineExceeded), "report")
+        may_return.set()
+        until(lambda: state(config) == (4, None), "recovery")
+
+
+@pytest.mark.parametrize(
+    ("patch", "ending"),
+    [
+        ("", "client.put(key, 'fatal')"),
+        (GEVENT, "client.put(key, 'fatal')"),
+        (GEVENT, "gevent.killall([it for it in gc.get_objects() if type(it) is gevent.Greenlet])"),
+    ],
+    ids=["thread", "gevent", "killed"],
+)
+def test_the_end_of_the_updates_shows_in_the_error(keystead_member: Any, prefix: str, patch: str, ending: str) -> None:
+    program = f"""
+        {patch}
+        import gc, gevent, logging, sys, time
+        import keystead
+
+        def parse(value):
+            if value == b"fatal":
+                raise gevent.GreenletExit
+            return int(value)
+
+        logging.disable()
+        logging.basicConfig()
+        client, key = keystead.Client(sys.argv[1], deadline=60), sys.argv[2]
+        client.put(key, "4")
+        config = client.config(key, parse)
+        {ending}
+        while config.error is None:
+            time.sleep(0.01)
+        print(config.current, type(config.error).__name__)
+    """
+    assert run(program, keystead_member.endpoint, prefix) == ["4", "Closed"]
 
 
 def test_pickling_a_configuration_fails_with_advice(other: keystead.Client) -> None:
@@ -154,20 +222,34 @@ def test_a_configuration_follows_a_fork(keystead_member: Any, prefix: str, fork:
     run(program, keystead_member.endpoint, prefix)
 
 
-@pytest.mark.parametrize("patch", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"])
-def test_a_callback_follows_a_fork_without_a_read(keystead_member: Any, prefix: str, patch: str) -> None:
+# With `--preload`, gunicorn patches each worker after the fork.
+@pytest.mark.parametrize(
+    ("patch", "patch_in_child"),
+    [("", ""), (GEVENT, ""), ("", GEVENT), ("", EVENTLET)],
+    ids=["threads", "gevent", "gevent-in-child", "eventlet-in-child"],
+)
+def test_a_callback_follows_a_fork_without_a_read(
+    keystead_member: Any, prefix: str, patch: str, patch_in_child: str
+) -> None:
     program = f"""
         {patch}
-        import os, queue, sys
+        import os, sys, time
         import keystead
 
-        client, key, seen = keystead.Client(sys.argv[1], deadline=60), sys.argv[2], queue.Queue()
+        client, key, seen = keystead.Client(sys.argv[1], deadline=60), sys.argv[2], []
         client.put(key, "1")
-        client.config(key, int, on_change=seen.put)
+        client.config(key, int, on_change=seen.append)
         if (child := os.fork()) == 0:
-            os._exit(seen.get(timeout=60))
+            {patch_in_child}
+            limit = time.monotonic() + 60
+            for workers in (7, 8):
+                while workers not in seen:
+                    assert time.monotonic() < limit
+                    time.sleep(0.01)
+                client.put(key, "8")
+            os._exit(0)
         client.put(key, "7")
-        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+        assert os.waitpid(child, 0)[1] == 0
     """
     run(program, keystead_member.endpoint, prefix)
 

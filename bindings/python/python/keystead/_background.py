@@ -2,11 +2,10 @@
 
 import contextlib
 import inspect
-import threading
 from collections.abc import Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any
 
-from . import _forks, _log, _native
+from . import _forks, _log, _native, _threads
 from ._errors import Closed, Forked
 from ._event_loop import is_own_cancellation, running_loop
 
@@ -16,11 +15,13 @@ if TYPE_CHECKING:
 # An event loop keeps only weak references to its tasks.
 _tasks: set["asyncio.Task[None]"] = set()
 # What a forked child may believe to be running.
-_missed: dict[threading.Thread, str] = {}
+_missed: dict[Callable[[], None], str] = {}
 
 
-def on_thread(name: str, work: Callable[[], None], *, missed: str | None = None) -> threading.Thread:
-    """Runs `work` on a thread that does not keep the process alive. It is green if `threading` was patched.
+def on_thread(
+    name: str, work: Callable[[], None], *, missed: str | None = None, native: bool = False
+) -> _threads.Thread:
+    """Runs `work` on a thread that does not keep the process alive. Unless it is `native`, it may be green.
 
     A child that is forked meanwhile warns that `missed` does not run there.
     """
@@ -28,13 +29,11 @@ def on_thread(name: str, work: Callable[[], None], *, missed: str | None = None)
     def run() -> None:
         with logging_failure(f"the thread {name} has stopped"), contextlib.suppress(Closed, Forked):
             work()
-        _missed.pop(thread, None)
+        _missed.pop(run, None)
 
-    thread = threading.Thread(target=run, name=name, daemon=True)
     if missed is not None:
-        _missed[thread] = missed
-    thread.start()
-    return thread
+        _missed[run] = missed
+    return _threads.start_native(name, run) if native else _threads.start(name, run)
 
 
 def in_task(name: str, work: Callable[[], Coroutine[Any, Any, None]]) -> "asyncio.Task[None]":

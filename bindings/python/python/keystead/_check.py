@@ -12,7 +12,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from . import _green, _log
+from . import _log, _threads
 from ._errors import Closed, Forked
 from ._event_loop import is_own_cancellation, running_loop
 from ._modes import OnLoop, wait
@@ -63,11 +63,11 @@ def start_thread(runner: Any, function: Callable[[], object]) -> None:
     """Runs a plain function whenever it is due. Under gevent and eventlet the thread is green, so a blocked hub fails."""
     if inspect.iscoroutinefunction(function):
         raise TypeError("an async check needs an event loop: register it with `await client.aio.register(...)`")
-    if green := _green.patcher():
+    if green := _threads.spawner():
         green.spawn(lambda: _run_green(runner, function))
     else:
         # A daemon thread does not keep the process alive while the function hangs.
-        threading.Thread(target=_run_blocking, args=[runner, function], name=_THREAD_NAME, daemon=True).start()
+        _threads.start_native(_THREAD_NAME, lambda: _run_blocking(runner, function))
 
 
 def _run_blocking(runner: Any, function: Callable[[], object]) -> None:

@@ -410,10 +410,14 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
     ) -> Opens[LiveConfig[_T]]:
         """Follows one key as a typed value. Returns a live configuration, whose `current` is the last good value.
 
-        `parse` gets each new value once, and rejects it by raising an exception. After the first, it runs on a thread.
-        `default` is the value until the key has a valid one. `on_change` gets each value that replaces the first or a
-        later one. `Client` calls it on that thread. `AsyncClient` calls it on the event loop, where it may be async,
-        and skips to the latest value if it is slow.
+        `parse` gets the bytes of each new value once, and rejects it by raising an exception. After the first, it runs on
+        a thread. As parsers, `str` decodes UTF-8, and `bool` accepts true, yes, on, 1, false, no, off and 0 in any case.
+
+        `default` is the value until the key has a valid one. It covers an outage only if the client starts offline.
+
+        `on_change` gets each value that replaces the first or a later one. `Client` calls it on the parser's thread, so
+        it must not block. `AsyncClient` calls it on the event loop, where it may be async, and skips to the latest value
+        if it is slow.
 
         >>> client.put("config/workers", "4")
         >>> with client.config("config/workers", int) as workers:

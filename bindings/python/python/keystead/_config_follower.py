@@ -11,15 +11,18 @@ import time
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from . import _background, _forks, _green, _log, _pickling
+from . import _background, _forks, _log, _pickling, _threads
 from ._cache import CacheSubscription
-from ._errors import Closed, InvalidArgument, KeysteadError, NotFound, Unavailable
+from ._errors import Closed, DeadlineExceeded, InvalidArgument, KeysteadError, NotFound, Unavailable
 from ._native import forks
 from ._values import CacheNotice, Data
 
 NAME = "keystead-config"
 # How long a forked child waits for the current value before it uses its parent's, as a resolver does.
 _LOAD_AFTER_FORK_SECS = 0.5
+_LOAD_POLL_SECS = 0.002
+# After this long in the parser or the callback, `error` reports that the updates are held up.
+_BLOCKED_SECS = 10.0
 # Between a child's attempts to load the key, so that a missing permission does not keep the cluster busy.
 _RETRY_SECS = 5.0
 
@@ -43,7 +46,12 @@ class Follower:
         # Why a forked child has no cache.
         self._failure: KeysteadError | None = None
         self._forks = forks()
-        self._resuming: dict[int, Any] = {}
+        # Which call of `resume` came first in each process, and the last process that has tried to load the key.
+        self._resumers: dict[int, object] = {}
+        self._loaded_in: int | None = None
+        self._has_ended: Callable[[], bool] = lambda: False
+        # When the thread began to process the current change.
+        self._busy_since: float | None = None
 
     def start(self, native: Any) -> None:
         """Takes the first value from a new cache, and follows it."""
@@ -54,7 +62,7 @@ class Follower:
             self.close()
             self.on_end()
             raise
-        _in_background(lambda: self._follow(changes))
+        self._run_in_background(lambda: self._follow(changes))
 
     def _subscribe(self, native: Any) -> CacheSubscription:
         self._cache = native
@@ -76,22 +84,23 @@ class Follower:
                 raise
             self._reject(rejection)
 
-    def _follow(self, changes: CacheSubscription, loaded: threading.Event | None = None) -> None:
+    def _follow(self, changes: CacheSubscription) -> None:
         process = forks()
         # `error` reports why the cache has ended.
         with contextlib.suppress(KeysteadError):
             for notice in changes:
+                self._busy_since = time.monotonic()
                 try:
                     is_new = self._apply(notice)
                 except (NotFound, InvalidArgument) as rejection:
                     is_new = False
                     self._reject(rejection)
-                if loaded is not None:
-                    loaded.set()
+                self._loaded_in = process
                 if is_new and not self.closed:
                     # A failure has been logged.
                     with contextlib.suppress(*_failures()):
                         self.on_change(self.state[0])
+                self._busy_since = None
         # A green thread survives a fork, and its end is not that of the child's configuration.
         if process == forks():
             self.on_end()
@@ -128,28 +137,47 @@ class Follower:
     def error(self) -> KeysteadError | None:
         if self.closed:
             return Closed(f"{self.name} was closed")
-        return (self._failure if self._cache is None else self._cache.error()) or self.state[1]
+        return (self._failure if self._cache is None else self._cache.error()) or self._stall() or self.state[1]
+
+    def _stall(self) -> KeysteadError | None:
+        """Why the thread does not take the cache's changes."""
+        if self._has_ended():
+            return Closed(f"{self.name} is no longer updated: its thread was killed, or ended by an exception")
+        if (since := self._busy_since) is not None and (busy := time.monotonic() - since) > _BLOCKED_SECS:
+            return DeadlineExceeded(f"{self.name} is not updated: its parser or callback has blocked for {busy:.0f} s")
+        return None
 
     def is_inherited(self) -> bool:
         return self._forks != forks() and not self.closed
 
     def resume(self, prepare: Callable[[], None]) -> None:
-        """Follows the key in a forked child, and waits briefly for its current value. Calls `prepare` once before."""
-        # Each process has its own lock, because a thread of the parent may have held that one.
-        with self._resuming.setdefault(forks(), _green.new_lock()):
-            if not self.is_inherited():
-                return
+        """Begins to follow the key in a forked child, unless another thread has. Calls `prepare` before."""
+        claim = object()
+        if not self.is_inherited() or self._resumers.setdefault(forks(), claim) is not claim:
+            return
+        try:
             _forks.notice()
             prepare()
             self._cache, self._failure = None, Unavailable(f"{self.name} has not been loaded since the fork")
-            loaded = threading.Event()
-            _in_background(lambda: self._reopen(loaded))
-            try:
-                loaded.wait(_LOAD_AFTER_FORK_SECS)
-            finally:
-                self._forks = forks()
+            self._run_in_background(self._reopen)
+        except BaseException:
+            del self._resumers[forks()]
+            raise
 
-    def _reopen(self, loaded: threading.Event) -> None:
+    def wait_until_loaded(self) -> None:
+        """Waits briefly for the current value after `resume`."""
+        # It polls, because a patched `Event` does not reliably wake another native thread.
+        limit = time.monotonic() + _LOAD_AFTER_FORK_SECS
+        while self._loaded_in != forks() and self.is_inherited() and time.monotonic() < limit:
+            time.sleep(_LOAD_POLL_SECS)
+        self._forks = forks()
+
+    def _run_in_background(self, work: Callable[[], None]) -> None:
+        # In a forked child, these are still about the parent's thread.
+        self._has_ended, self._busy_since = lambda: False, None
+        self._has_ended = _in_background(work)
+
+    def _reopen(self) -> None:
         process = forks()
         while process == forks() and not self.closed and not isinstance(self._failure, Closed):
             try:
@@ -157,14 +185,13 @@ class Follower:
             except KeysteadError as failure:
                 if not isinstance(failure, Closed) and failure.args != getattr(self._failure, "args", ()):
                     _log.warning(f"cannot load {self.name} after the fork; retrying: {failure}")
-                self._failure = failure
-                loaded.set()
+                self._failure, self._loaded_in = failure, process
                 time.sleep(_RETRY_SECS)
             else:
                 # `close` may have missed the new cache.
                 if self.closed:
                     self.close()
-                self._follow(changes, loaded)
+                self._follow(changes)
                 return
 
     def close(self) -> None:
@@ -184,10 +211,13 @@ def _failures() -> tuple[type[BaseException], ...]:
     return (Exception, SystemExit) if threading.current_thread().name == NAME else (Exception,)
 
 
-def _in_background(work: Callable[[], None]) -> None:
-    if green := _green.patcher():
+def _in_background(work: Callable[[], None]) -> Callable[[], bool]:
+    """Starts `work`, and returns a function that reports whether it has ended in any way."""
+    if green := _threads.spawner():
         # A patched `Thread` would print a KeyError when it ends in a forked child. A fork may also precede the start.
         process = forks()
-        green.spawn(lambda: work() if process == forks() else None)
-    else:
-        _background.on_thread(NAME, work)
+        spawned = green.spawn(lambda: work() if process == forks() else None)
+        return lambda: spawned.dead
+
+    thread = _background.on_thread(NAME, work, native=True)
+    return lambda: not thread.is_alive()

@@ -11,7 +11,11 @@ from collections.abc import Callable
 from typing import Any
 
 from . import _forks, _native
-from ._errors import Forked
+from ._cleanup import cleanup_on_error
+from ._errors import Closed, Forked
+
+# Each signal may end a reader. If this many end in a row without a result, they fail by themselves.
+_MAX_FAILED_READERS = 100
 
 
 class Gevent:
@@ -32,8 +36,26 @@ class Gevent:
         return "gevent.monkey" in sys.modules and bool(sys.modules["gevent.monkey"].is_module_patched("threading"))
 
     @staticmethod
-    def spawn(work: Callable[[], None]) -> None:
-        sys.modules["gevent"].spawn(work)
+    def original(name: str) -> Any:
+        """A function of the module `_thread`, as it was before the patch."""
+        return sys.modules["gevent.monkey"].get_original("_thread", name)
+
+    @staticmethod
+    def run_with_hub(work: Callable[[], None]) -> None:
+        """Gives a new native thread a hub for `work`, and frees that at the end."""
+        hub = sys.modules["gevent"].get_hub()
+        try:
+            # Without an active watcher, a wait for a lock of another thread would raise `LoopExit`.
+            with hub.loop.async_() as watcher:
+                watcher.start(lambda: None)
+                work()
+        finally:
+            _calls.pop(hub, None)
+            hub.destroy()
+
+    @staticmethod
+    def spawn(work: Callable[[], None]) -> Any:
+        return sys.modules["gevent"].spawn(work)
 
     @staticmethod
     def semaphore(value: int) -> Any:
@@ -65,8 +87,17 @@ class Eventlet:
         return "eventlet.patcher" in sys.modules and bool(sys.modules["eventlet.patcher"].is_monkey_patched("thread"))
 
     @staticmethod
-    def spawn(work: Callable[[], None]) -> None:
-        sys.modules["eventlet"].spawn_n(work)
+    def original(name: str) -> Any:
+        return getattr(sys.modules["eventlet.patcher"].original("_thread"), name)
+
+    @staticmethod
+    def run_with_hub(work: Callable[[], None]) -> None:
+        # eventlet creates one on demand.
+        work()
+
+    @staticmethod
+    def spawn(work: Callable[[], None]) -> Any:
+        return sys.modules["eventlet"].spawn_n(work)
 
     @staticmethod
     def semaphore(value: int) -> Any:
@@ -127,15 +158,14 @@ class _Future:
         self.response: Any = None
         self.error: BaseException | None = None
         self._waiting = waiting
-        waiting.add(self)
 
     def done(self) -> bool:
         return self not in self._waiting
 
     def set_result(self, response: Any) -> None:
         self.response = response
-        self._waiting.discard(self)
         self.ended.release()
+        self._waiting.discard(self)
 
     def set_exception(self, error: BaseException) -> None:
         self.error = error
@@ -149,26 +179,32 @@ class _Calls:
         self._library = library
         self._queue = _native.Loop()
         self._waiting: set[_Future] = set()
-        self._reading = False
+        # A green thread is false once it has ended, and with eventlet also until it has begun.
+        self._reader: Any = None
+        self._failed_readers = 0
         self._pid = os.getpid()
 
     def wait(self, call: _native.Call) -> Any:
         future = _Future(self._library.semaphore(0), self._waiting)
         tokens: list[int] = []
         try:
+            self._waiting.add(future)
             # One native call, so that no signal handler can separate the call from its token.
             tokens.extend(map(self._queue.submit, [call], [future]))
-            if not self._reading:
-                self._library.spawn(self._read)
-                self._reading = True
-            future.ended.acquire()
+            while future in self._waiting:
+                if self._failed_readers > _MAX_FAILED_READERS:
+                    self._failed_readers = 0
+                    raise Closed("the hub cannot wait for the client's descriptor; the application may have closed it")
+                if not self._reader:
+                    self._reader = self._library.spawn(self._read)
+                future.ended.acquire()
             if future.error is not None:
                 raise future.error
             return future.response
         finally:
             # A traceback keeps this frame, and must not keep a lock that arrived together with a timeout.
             future.response = future.error = None
-            if not future.done():
+            if future in self._waiting:
                 self._waiting.discard(future)
                 if tokens and self._pid == os.getpid():
                     self._queue.cancel(tokens[0])
@@ -178,18 +214,29 @@ class _Calls:
     def leave_to_parent(self) -> None:
         leave_to_parent(self._queue.fileno())
 
+    def _replace_reader(self) -> None:
+        """Wakes the waiting calls, the first of which spawns another reader."""
+        if self._reader is sys.modules["greenlet"].getcurrent():
+            for future in list(self._waiting):
+                future.ended.release()
+            self._failed_readers += 1
+            self._reader = None
+
+    # The exception of a signal handler can end this green thread at any instruction, also before a `try`.
+    @cleanup_on_error(_replace_reader)
     def _read(self) -> None:
-        try:
-            while self._waiting and self._pid == os.getpid():
-                self._library.wait_readable(self._queue.fileno(), daemon=False)
-                if self._pid == os.getpid():
-                    self._queue.drain()
-        finally:
-            self._reading = False
-            # Unlike threads, green threads survive a fork. Their calls stay with the parent.
-            if self._pid != os.getpid():
-                for future in list(self._waiting):
-                    future.set_exception(Forked("the call belongs to the parent process"))
+        # eventlet allows only one reader of a descriptor, so one that was replaced or never recorded must end.
+        if self._reader is not sys.modules["greenlet"].getcurrent():
+            return
+        while self._waiting and self._pid == os.getpid():
+            self._library.wait_readable(self._queue.fileno(), daemon=False)
+            if self._pid == os.getpid():
+                self._queue.drain()
+                self._failed_readers = 0
+        # Unlike threads, green threads survive a fork. Their calls stay with the parent.
+        for future in list(self._waiting):
+            future.set_exception(Forked("the call belongs to the parent process"))
+        self._reader = None
 
 
 _calls: weakref.WeakKeyDictionary[Any, _Calls] = weakref.WeakKeyDictionary()

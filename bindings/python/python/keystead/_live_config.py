@@ -10,7 +10,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Any, Generic, Self, TypeVar
 
-from . import _background, _forks, _log
+from . import _background, _forks, _log, _parsers
 from ._config_follower import NAME, Follower
 from ._errors import KeysteadError
 from ._event_loop import current_loop
@@ -48,7 +48,7 @@ class LiveConfigMethods(Generic[_T]):
         call = opening()
 
         def start(native: Any) -> Self:
-            config = cls(Follower(key, parse, default, lambda: wait(opening())), callback)
+            config = cls(Follower(key, _parsers.for_bytes(parse), default, lambda: wait(opening())), callback)
             config._start_callback()
             config._follower.start(native)
             return config
@@ -63,7 +63,8 @@ class LiveConfigMethods(Generic[_T]):
     @property
     def error(self) -> KeysteadError | None:
         """Why `current` may differ from the stored value, or None: `InvalidArgument` with the parser's exception as
-        its `__cause__`, `NotFound`, or the error of a cache, such as `Unavailable`. Sends no request.
+        its `__cause__`, `NotFound`, or the error of a cache, such as `Unavailable`. It is `DeadlineExceeded` while the
+        parser or the callback has blocked for 10 s, and `Closed` once the updates have ended. Sends no request.
         """
         return self._here().error()
 
@@ -74,6 +75,7 @@ class LiveConfigMethods(Generic[_T]):
     def _here(self) -> Follower:
         if self._follower.is_inherited():
             self._follower.resume(self._start_callback)
+            self._follower.wait_until_loaded()
         return self._follower
 
     def __repr__(self):
@@ -149,7 +151,7 @@ _with_callback: set[LiveConfig[Any]] = set()
 def _resume_callbacks() -> None:
     time.sleep(_SETTLE_AFTER_FORK_SECS)
     for config in list(_with_callback):
-        config._here()
+        config._follower.resume(config._start_callback)
 
 
 def _in_child() -> None:

@@ -23,7 +23,8 @@ class LiveConfig(Generic[_T]):
     @property
     def error(self) -> KeysteadError | None:
         """Why `current` may differ from the stored value, or None: `InvalidArgument` with the parser's exception as
-        its `__cause__`, `NotFound`, or the error of a cache, such as `Unavailable`. Sends no request.
+        its `__cause__`, `NotFound`, or the error of a cache, such as `Unavailable`. It is `DeadlineExceeded` while the
+        parser or the callback has blocked for 10 s, and `Closed` once the updates have ended. Sends no request.
         """
     def close(self) -> None:
         """Ends the updates. Closing it again does nothing. Never blocks."""
@@ -46,7 +47,8 @@ class AsyncLiveConfig(Generic[_T]):
     @property
     def error(self) -> KeysteadError | None:
         """Why `current` may differ from the stored value, or None: `InvalidArgument` with the parser's exception as
-        its `__cause__`, `NotFound`, or the error of a cache, such as `Unavailable`. Sends no request.
+        its `__cause__`, `NotFound`, or the error of a cache, such as `Unavailable`. It is `DeadlineExceeded` while the
+        parser or the callback has blocked for 10 s, and `Closed` once the updates have ended. Sends no request.
         """
     def close(self) -> None:
         """Ends the updates. Closing it again does nothing. Never blocks."""

@@ -11,7 +11,7 @@ import traceback
 from collections.abc import Callable
 from time import sleep
 
-from . import _forks, _green, _native
+from . import _forks, _green, _native, _threads
 
 logger = logging.getLogger("keystead")
 # Keeps Python from printing warnings to stderr in programs that have not set up logging.
@@ -34,19 +34,18 @@ def start() -> None:
         if started or sys.is_finalizing():
             return
         _native.keep_records()
-        if green := _green.patcher():
-            # The locks and sockets of the log handlers are green, too, so a real thread must not use them.
+        if green := _threads.spawner():
+            # The locks and sockets of the log handlers are green, too, so they are best used on the main hub.
             descriptor, pid = _native.records_fileno(), os.getpid()
             _descriptor = descriptor
             green.spawn(lambda: _take_green(green, descriptor, pid))
         else:
-            running = threading.Lock()
+            running = _threads.native_lock()
             running.acquire()
-            # A daemon thread does not keep the process alive. `end` stops it.
-            taker = threading.Thread(target=_take_blocking, args=[running], name="keystead-log", daemon=True)
             # While the interpreter exits, no thread can be started. The client works without one.
             with contextlib.suppress(RuntimeError):
-                taker.start()
+                # A daemon thread does not keep the process alive. `end` stops it.
+                _threads.start_native("keystead-log", lambda: _take_blocking(running))
                 _running = running
         started = True
 
@@ -95,10 +94,16 @@ def _take_blocking(running: threading.Lock) -> None:
 
 
 def _take_green(library: _green.Library, descriptor: int, pid: int) -> None:
-    # A green thread survives a fork, but the descriptor is the parent's.
-    while pid == os.getpid():
-        _take(_native.try_next_record)
-        library.wait_readable(descriptor, daemon=True)
+    global started
+    try:
+        # A green thread survives a fork, but the descriptor is the parent's.
+        while pid == os.getpid():
+            _take(_native.try_next_record)
+            library.wait_readable(descriptor, daemon=True)
+    finally:
+        # After the exception of a signal handler, the next call starts another.
+        if pid == os.getpid():
+            started = False
 
 
 def _take(next_record: Callable[[], tuple[int, float, str, str, int] | None]) -> None:
