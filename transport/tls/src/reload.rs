@@ -2,7 +2,9 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
 
 use crate::file_version::FileVersion;
 
@@ -13,7 +15,8 @@ use crate::file_version::FileVersion;
 pub(crate) struct Reload<T> {
     files: Vec<PathBuf>,
     read: Box<dyn Fn() -> io::Result<T> + Send + Sync>,
-    last: Mutex<Last<T>>,
+    /// It has no lock, because a forked child uses its parent's value and could find it locked.
+    last: ArcSwap<Last<T>>,
 }
 
 /// Whether handshakes use the current contents of a file.
@@ -49,7 +52,7 @@ impl<T> Reload<T> {
         Ok(Self {
             files,
             read: Box::new(read),
-            last: Mutex::new(Last {
+            last: ArcSwap::from_pointee(Last {
                 seen,
                 is_current: true,
                 value,
@@ -59,35 +62,41 @@ impl<T> Reload<T> {
 
     /// Returns the value of the current files.
     pub(crate) fn get(&self) -> Arc<T> {
-        let seen = versions(&self.files);
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.seen != seen || !last.is_current {
-            let read = (self.read)();
-            last.is_current = read.is_ok();
-            match read {
-                Ok(value) => {
-                    tracing::info!("loaded changed certificate files");
-                    last.value = Arc::new(value);
-                }
-                Err(_) if last.seen == seen => {}
-                Err(error) => tracing::warn!(
-                    %error,
-                    "could not use changed certificate files; keeping the previous certificates"
-                ),
-            }
-            last.seen = seen;
-        }
-        last.value.clone()
+        self.refresh().value.clone()
     }
 
     /// The first file, and whether the value is outdated because the current files cannot be used.
     pub(crate) fn status(&self) -> Option<ReloadStatus> {
-        self.get();
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         Some(ReloadStatus {
             file: self.files.first()?.clone(),
-            has_failed: !last.is_current,
+            has_failed: !self.refresh().is_current,
         })
+    }
+
+    /// Threads that race may each read the files. The first result is kept, and the next access
+    /// notices if it is outdated.
+    fn refresh(&self) -> Arc<Last<T>> {
+        let (seen, last) = (versions(&self.files), self.last.load_full());
+        if last.seen == seen && last.is_current {
+            return last;
+        }
+
+        let read = (self.read)();
+        match &read {
+            Ok(_) => tracing::info!("loaded changed certificate files"),
+            Err(_) if last.seen == seen => {}
+            Err(error) => tracing::warn!(
+                %error,
+                "could not use changed certificate files; keeping the previous certificates"
+            ),
+        }
+        let next = Arc::new(Last {
+            seen,
+            is_current: read.is_ok(),
+            value: read.map_or_else(|_| last.value.clone(), Arc::new),
+        });
+        self.last.compare_and_swap(&last, next.clone());
+        next
     }
 }
 
