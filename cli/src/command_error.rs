@@ -247,7 +247,7 @@ impl CommandError {
             }
             Kind::TooManyRequests => "the server is overloaded: try again later",
             _ if self.message.contains(CORRUPT) => {
-                "the alarm CORRUPT is raised: `keystead status` shows why, and what to do"
+                "a member's store is damaged, or the alarm CORRUPT is raised: `keystead status` shows why, and what to do"
             }
             _ => return lines,
         };

@@ -43,7 +43,7 @@ pub enum StorageError {
     Missing(PathBuf),
     /// Only the manifest shows that rows or table entries are missing or outdated. The field says
     /// which. See [`Store::has_mismatch`](crate::Store::has_mismatch).
-    #[error("the store is damaged: {0} differ from its manifest. {REMEDY}")]
+    #[error("the store is damaged: {0} differ from the store's manifest. {REMEDY}")]
     Mismatch(String),
     /// An entry of a small table is damaged.
     #[error("an entry of table {table} in {dir} is damaged. {REMEDY}")]

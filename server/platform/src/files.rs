@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use crate::os;
@@ -64,6 +65,23 @@ pub fn allocate(file: &File, size_bytes: u64) -> io::Result<()> {
 /// The system refused.
 pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     os::drop_cached_pages(file)
+}
+
+/// Opens a file for reads that come from the disk and not from the system's cache. Their offsets, sizes
+/// and buffers must be aligned to the disk's blocks. macOS and some file systems cannot do that, and
+/// use the cache.
+///
+/// # Errors
+/// The file cannot be opened.
+pub fn open_uncached(path: &Path) -> io::Result<File> {
+    match File::options()
+        .read(true)
+        .custom_flags(os::UNCACHED)
+        .open(path)
+    {
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => File::open(path),
+        opened => opened,
+    }
 }
 
 /// Starts reading a part of a file into the system's cache, and does not wait for it. This is only

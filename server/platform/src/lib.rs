@@ -25,8 +25,8 @@ mod usage;
 
 pub use clock::{time_awake, time_since_boot};
 pub use files::{
-    SYNCHRONOUS_WRITES_ARE_DURABLE, allocate, drop_cached_pages, overwrite_in_place, read_ahead,
-    reserve, sync_all, sync_data, sync_dir,
+    SYNCHRONOUS_WRITES_ARE_DURABLE, allocate, drop_cached_pages, open_uncached, overwrite_in_place,
+    read_ahead, reserve, sync_all, sync_data, sync_dir,
 };
 pub use locked_pages::LockedPages;
 pub use map_faults::MapFaults;

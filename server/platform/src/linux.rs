@@ -25,6 +25,7 @@ pub use crate::cgroup::memory_limit_bytes;
 use crate::usage::ProcessUsage;
 
 pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = true;
+pub const UNCACHED: i32 = libc::O_DIRECT;
 
 /// With this value, a thread gets about a tenth of a normal thread's CPU time when all cores are
 /// busy, and a whole core otherwise.

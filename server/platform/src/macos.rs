@@ -20,6 +20,8 @@ use crate::usage::ProcessUsage;
 
 /// Like fsync(2), such a write only hands the data to the drive, which may keep it in its cache.
 pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = false;
+/// `F_NOCACHE` of fcntl(2) still returns the pages that are cached, so there is no such flag.
+pub const UNCACHED: i32 = 0;
 
 /// The limit on open files that setrlimit(2) always accepts.
 const OPEN_MAX: u64 = 10_240;

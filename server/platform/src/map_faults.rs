@@ -20,10 +20,12 @@ const SIGNALS: [c_int; 2] = [libc::SIGBUS, libc::SIGSEGV];
 static EARLIER_ACTIONS: OnceLock<[libc::sigaction; 2]> = OnceLock::new();
 
 thread_local! {
-    /// The map that this thread is using, or null. It has no destructor and needs no
-    /// initialisation, so a signal handler may read it.
-    static WATCHED: Cell<*const MapFaults> = const { Cell::new(ptr::null()) };
+    /// It has no destructor and needs no initialisation, so a signal handler may read it.
+    static WATCHED: Cell<Watched> = const { Cell::new((ptr::null(), false)) };
 }
+
+/// The map that a thread is using, or null, and whether a SIGSEGV counts as its fault.
+type Watched = (*const MapFaults, bool);
 
 /// What a fault in one memory map leaves behind.
 pub struct MapFaults {
@@ -45,11 +47,20 @@ impl MapFaults {
         }
     }
 
-    /// Runs code that uses the map. Meanwhile, any SIGSEGV of this thread counts as a fault of the
+    /// Runs code that trusts the map. Meanwhile, any SIGSEGV of this thread counts as a fault of the
     /// map. A SIGBUS counts only at one of its addresses, because a full disk raises that signal in
     /// maps that are written.
     pub fn watch<T>(&self, access: impl FnOnce() -> T) -> T {
-        struct Restore(*const MapFaults);
+        self.watch_for(true, access)
+    }
+
+    /// Runs code that only reads known bytes of the map, so that no SIGSEGV is the map's fault.
+    pub fn watch_reads<T>(&self, access: impl FnOnce() -> T) -> T {
+        self.watch_for(false, access)
+    }
+
+    fn watch_for<T>(&self, counts_sigsegv: bool, access: impl FnOnce() -> T) -> T {
+        struct Restore(Watched);
         impl Drop for Restore {
             fn drop(&mut self) {
                 compiler_fence(Ordering::SeqCst);
@@ -57,7 +68,7 @@ impl MapFaults {
             }
         }
 
-        let _outer = Restore(WATCHED.replace(self));
+        let _outer = Restore(WATCHED.replace((self, counts_sigsegv)));
         compiler_fence(Ordering::SeqCst);
         access()
     }
@@ -106,14 +117,18 @@ fn install_handlers() {
 }
 
 extern "C" fn on_signal(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
+    let (watched, counts_sigsegv) = WATCHED.get();
     // SAFETY: the kernel passes a valid `info`, and `watch` borrows the map for as long as
     // `WATCHED` points to it.
-    let (info, watched) = unsafe { (&*info, WATCHED.get().as_ref()) };
+    let (info, watched) = unsafe { (&*info, watched.as_ref()) };
     // SAFETY: both signals have an address.
     let address = unsafe { info.si_addr() }.addr();
     let was_sent = info.si_code <= 0;
-    let faulty = watched
-        .filter(|map| !was_sent && (signal == libc::SIGSEGV || map.addresses.contains(&address)));
+    let faulty = watched.filter(|map| match signal {
+        _ if was_sent => false,
+        libc::SIGSEGV => counts_sigsegv,
+        _ => map.addresses.contains(&address),
+    });
 
     // A raised signal arrives when this handler returns. A fault simply happens again.
     // SAFETY: both calls are safe in a signal handler, and the action came from the system.

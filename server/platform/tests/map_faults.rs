@@ -21,6 +21,8 @@ fn only_a_fault_during_the_use_of_the_map_is_reported() {
     for (crash, signal, reported) in [
         ("beyond the file", libc::SIGBUS, true),
         ("wild pointer", libc::SIGSEGV, true),
+        ("beyond the file in a callback", libc::SIGBUS, true),
+        ("wild pointer in a callback", libc::SIGSEGV, false),
         ("beyond another file", libc::SIGBUS, false),
         ("wild pointer afterwards", libc::SIGSEGV, false),
         ("stack overflow afterwards", libc::SIGABRT, false),
@@ -49,6 +51,8 @@ fn subprocess_that_crashes() {
     match &*env::var(CRASH).expect("the test above sets it") {
         "beyond the file" => faults.watch(|| read(own)),
         "wild pointer" => faults.watch(|| read(8)),
+        "beyond the file in a callback" => faults.watch(|| faults.watch_reads(|| read(own))),
+        "wild pointer in a callback" => faults.watch(|| faults.watch_reads(|| read(8))),
         "beyond another file" => faults.watch(|| read(other)),
         "wild pointer afterwards" => read(8),
         _ => recurse(),

@@ -1,5 +1,7 @@
 //! Compares the rows that a walk of the history finds with the sections of the manifest.
 
+use std::mem::take;
+
 use heed::RoTxn;
 
 use super::durable_state::DurableState;
@@ -23,9 +25,12 @@ pub(super) struct Audit<'a> {
     last: Option<Revision>,
     /// The start of the first section that differs from its tally.
     mismatch: Option<Revision>,
-    /// The first row that has a wrong checksum, or was left out although no compaction has reached
-    /// it.
-    suspect: Option<Revision>,
+    /// A revision that was left out in or next to the section, although no compaction has reached it.
+    gap: Option<Revision>,
+    /// A row of the section that has a wrong checksum.
+    damaged: Option<Revision>,
+    /// The first gap or damaged row that explains a mismatch.
+    lost: Option<Revision>,
 }
 
 impl<'a> Audit<'a> {
@@ -49,19 +54,22 @@ impl<'a> Audit<'a> {
             found: Tally::default(),
             last: None,
             mismatch: None,
-            suspect: None,
+            gap: None,
+            damaged: None,
+            lost: None,
         })
     }
 
     /// Notes that the next row has this revision, and compares the sections before it.
     pub(super) fn reach(&mut self, revision: Revision) -> Result<(), StorageError> {
-        self.note_gap(revision);
+        let gap = self.gap_before(revision);
+        self.gap = self.gap.or(gap);
         while let (Some(end), Some(manifest)) = (self.section.end, &self.manifest)
             && end <= revision
         {
             let next = Section::at(self.env, self.txn, manifest, end)?;
             self.compare();
-            self.section = next;
+            (self.section, self.gap) = (next, gap);
         }
         Ok(())
     }
@@ -86,7 +94,7 @@ impl<'a> Audit<'a> {
             self.env.count_damage(DamagedRow { revision });
         }
         self.found.add_row(revision, stored_checksum(value));
-        self.suspect.get_or_insert(revision);
+        self.damaged.get_or_insert(revision);
     }
 
     pub(super) fn has_mismatch(&self) -> bool {
@@ -96,7 +104,7 @@ impl<'a> Audit<'a> {
     /// A mismatch alone could be a mistake in the manifest, and a gap in the revisions alone is
     /// normal on a standby that loads. Together they prove that rows are lost.
     pub(super) fn verdict(self) -> Result<(), ReadError> {
-        match (self.mismatch, self.suspect) {
+        match (self.mismatch, self.lost) {
             (None, _) => Ok(()),
             (Some(_), Some(revision)) => Err(self.env.count_damage(DamagedRow { revision }).into()),
             (Some(first), None) => {
@@ -106,24 +114,25 @@ impl<'a> Audit<'a> {
         }
     }
 
-    fn note_gap(&mut self, revision: Revision) {
+    fn gap_before(&self, revision: Revision) -> Option<Revision> {
         // Revision 1 has no rows.
         let uncompacted = Revision::new(self.durable.compacted.max(1) + 1, 0);
         let expected = match self.last {
-            Some(last) if revision == last.next() => return,
+            Some(last) if revision == last.next() => return None,
             Some(last) => Revision::new(last.main + 1, 0),
             None => self.section.first,
         };
         let expected = expected.max(uncompacted);
-        if self.section.is_counted && revision > expected {
-            self.suspect.get_or_insert(expected);
-        }
+        (revision > expected).then_some(expected)
     }
 
     fn compare(&mut self) {
-        let found = std::mem::take(&mut self.found);
-        if self.section.is_counted && found != self.section.tally {
+        let (found, damaged) = (take(&mut self.found), self.damaged.take());
+        let expected = self.section.tally;
+        if self.section.is_counted && found != expected {
             self.mismatch.get_or_insert(self.section.first);
+            let gap = self.gap.filter(|_| found.count < expected.count);
+            self.lost = self.lost.or(damaged).or(gap);
         }
     }
 }

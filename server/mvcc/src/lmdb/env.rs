@@ -84,7 +84,7 @@ pub(crate) struct Environment {
     /// LMDB's unnamed database, which describes the others.
     pub(super) catalog: Database<'static>,
     /// The data file, for reading ahead and for checks of pages.
-    pub(super) file: File,
+    file: File,
     /// Every transaction begins by reading LMDB's two meta pages, while its thread holds the
     /// store's lock. If one came from the disk, the writer would wait too, and all readers behind
     /// it. `None` if the process may not lock memory.
@@ -157,11 +157,8 @@ impl Environment {
         let inherited_txn_id = txn.id() as u64;
 
         // LMDB does not report the address of its map, but returns keys that lie in it.
-        let pages = Pages {
-            file: &file,
-            page_bytes,
-        };
-        let roots = Roots::read(&file, MetaPage::of(pages, inherited_txn_id)?)?;
+        let pages = Pages::new(&file, page_bytes);
+        let roots = Roots::read(pages, MetaPage::of(pages, inherited_txn_id)?)?;
         let (name, _) = catalog.first(&txn)?.expect("the catalog has three trees");
         let map_start = name.as_ptr().addr() - roots.first_name_offset as usize;
         drop(txn);
@@ -217,13 +214,25 @@ impl Environment {
         {
             return Ok(());
         }
-        self.sync()
+        // The transaction is committed, so it must not be repeated as after other failed syncs.
+        let failed = |error| StorageError::Lmdb(format!("a commit could not be synced: {error}"));
+        self.sync().map_err(failed)
     }
 
     /// Runs code that calls LMDB or reads what it has returned, so that a crash in it is reported as
     /// damage.
     pub(super) fn watch<T>(&self, access: impl FnOnce() -> T) -> T {
         self.faults.watch(access)
+    }
+
+    /// Within [`watch`](Self::watch), runs a caller's code on verified bytes. Its own crashes are
+    /// not damage.
+    pub(super) fn watch_caller<T>(&self, caller: impl FnOnce() -> T) -> T {
+        self.faults.watch_reads(caller)
+    }
+
+    pub(super) fn pages(&self) -> Pages<'_> {
+        Pages::new(&self.file, self.page_bytes)
     }
 
     /// Refuses a committed key or value whose damaged length reaches beyond the file. Reading it
@@ -303,7 +312,7 @@ impl Environment {
     /// rows, which agree with the manifest.
     pub(crate) fn check_fit_for_copy(&self) -> Result<(), StorageError> {
         match self.has_mismatch() {
-            true => Err(StorageError::Mismatch("some of its data".to_owned())),
+            true => Err(StorageError::Mismatch("some data".to_owned())),
             false => Ok(()),
         }
     }

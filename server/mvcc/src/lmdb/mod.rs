@@ -5,6 +5,7 @@
 //! changing a malformed page.
 
 mod audit;
+mod disk_copy;
 pub(crate) mod durable_state;
 pub(crate) mod env;
 pub(crate) mod long_read;
@@ -12,6 +13,7 @@ mod manifest;
 mod page;
 pub(crate) mod page_cache;
 mod page_check;
+pub(crate) mod page_scrub;
 pub(crate) mod page_tree;
 pub(crate) mod read_ahead;
 mod records;

@@ -16,6 +16,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
+use super::disk_copy::DiskCopy;
 use crate::StorageError;
 
 pub(super) const PAGE_HEADER_BYTES: usize = 16;
@@ -60,9 +61,24 @@ impl Tree {
 pub(super) struct Pages<'f> {
     pub file: &'f File,
     pub page_bytes: u64,
+    disk: Option<&'f DiskCopy>,
 }
 
-impl Pages<'_> {
+impl<'f> Pages<'f> {
+    pub(super) fn new(file: &'f File, page_bytes: u64) -> Self {
+        Self {
+            file,
+            page_bytes,
+            disk: None,
+        }
+    }
+
+    /// Makes each read fail unless the disk has the same bytes.
+    pub(super) fn compared_with(self, disk: &'f DiskCopy) -> Self {
+        let disk = Some(disk);
+        Self { disk, ..self }
+    }
+
     /// Reads a page of a tree. Leaves have the height 1.
     pub(super) fn read(self, page: u64, height: u64) -> Result<Page, StorageError> {
         let mut bytes = vec![0; self.page_bytes as usize];
@@ -107,10 +123,12 @@ impl Pages<'_> {
         let missing = || StorageError::DamagedPage(format!("the file ends before page {page}"));
         // The system refuses offsets that do not fit an `i64`.
         let offset = page.checked_mul(self.page_bytes).filter(|it| *it < 1 << 62);
-        match self.file.read_exact_at(bytes, offset.ok_or_else(missing)?) {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(missing()),
-            read => Ok(read?),
+        let offset = offset.ok_or_else(missing)?;
+        match self.file.read_exact_at(bytes, offset) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(missing()),
+            read => read?,
         }
+        self.disk.map_or(Ok(()), |disk| disk.compare(offset, bytes))
     }
 }
 

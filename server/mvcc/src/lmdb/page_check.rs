@@ -1,14 +1,13 @@
-//! Checks the pages that a write transaction is about to change.
+//! Checks the pages that a write transaction is about to change, and those of a scrub.
 //!
 //! LMDB copies such a page to the heap, and moves its bytes by the offsets and lengths that it finds
 //! there. A damaged one would make it overwrite other memory, which no checksum protects. Reads
 //! need no such check: their results are verified, and the map is read-only.
 
 use std::collections::{HashMap, HashSet};
-use std::fs::File;
 use std::rc::Rc;
 
-use super::page::{Page, Pages, Tree, free_pages, malformed, number};
+use super::page::{Node, Page, Pages, Tree, free_pages, malformed, number};
 use super::roots::{MetaPage, Roots};
 use crate::StorageError;
 
@@ -22,7 +21,7 @@ const MIN_FILL_DIVISOR: usize = 4;
 pub(super) struct PageCheck<'f> {
     pub roots: Roots,
     pages: Pages<'f>,
-    last_page: u64,
+    meta_page: MetaPage,
     checked: HashMap<(u64, u64), Rc<Page>>,
     /// The bytes that each leaf may have lost in this transaction.
     freed_bytes: HashMap<u64, usize>,
@@ -56,18 +55,41 @@ enum Side {
 }
 
 impl<'f> PageCheck<'f> {
-    /// Checks the pages that every commit changes.
-    pub(super) fn begin(file: &'f File, meta_page: MetaPage) -> Result<Self, StorageError> {
-        let check = Self {
-            roots: Roots::read(file, meta_page)?,
-            pages: meta_page.pages(file),
-            last_page: meta_page.last_page,
+    /// Checks the catalog.
+    pub(super) fn new(pages: Pages<'f>, meta_page: MetaPage) -> Result<Self, StorageError> {
+        Ok(Self {
+            roots: Roots::read(pages, meta_page)?,
+            pages,
+            meta_page,
             checked: HashMap::new(),
             freed_bytes: HashMap::new(),
             surrounded: HashSet::new(),
-        };
-        check.free_list(meta_page)?;
-        Ok(check)
+        })
+    }
+
+    /// Checks the leaves and the large values from `key` on, for as long as `goes_on`. Returns the key
+    /// at which it has stopped.
+    pub(super) fn leaves_from(
+        &mut self,
+        tree: Tree,
+        key: &[u8],
+        goes_on: impl Fn() -> bool,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let first = (tree.depth > 0).then(|| self.leaf(tree, |separator| separator <= key));
+        let mut next = first.transpose()?;
+        while let Some(leaf) = next {
+            for node in leaf.page.nodes().filter(|node| node.key >= key) {
+                if !goes_on() && node.key > key {
+                    return Ok(Some(node.key.to_vec()));
+                }
+                if node.overflow_page().is_some() {
+                    self.overflow(&node)?;
+                    self.pages.value(&node)?;
+                }
+            }
+            next = self.neighbour(tree, &leaf, Side::After)?;
+        }
+        Ok(None)
     }
 
     /// Checks the pages that a write or a removal of `key` changes.
@@ -88,11 +110,7 @@ impl<'f> PageCheck<'f> {
             return Ok(());
         }
 
-        if let Some(first) = node.overflow_page()
-            && self.pages.overflow_end(first, node.value_bytes())? > self.last_page
-        {
-            return Err(malformed(first));
-        }
+        self.overflow(&node)?;
         *self.freed_bytes.entry(leaf.number).or_default() += node.size_bytes();
         if self.may_be_underfull(&leaf) && self.surrounded.insert(leaf.number) {
             self.check_lenders(tree, leaf.clone(), Side::Before)?;
@@ -187,22 +205,33 @@ impl<'f> PageCheck<'f> {
         Ok(page)
     }
 
+    /// Checks the header of a node's overflow pages, by which LMDB frees them.
+    fn overflow(&self, node: &Node<'_>) -> Result<(), StorageError> {
+        let Some(first) = node.overflow_page() else {
+            return Ok(());
+        };
+        match self.pages.overflow_end(first, node.value_bytes())? <= self.meta_page.last_page {
+            true => Ok(()),
+            false => Err(malformed(first)),
+        }
+    }
+
     fn read(&self, number: u64, height: u64) -> Result<Page, StorageError> {
-        match number <= self.last_page {
+        match number <= self.meta_page.last_page {
             true => self.pages.read(number, height),
             false => Err(malformed(number)),
         }
     }
 
-    /// The free list has an entry for each commit, with the pages that it has freed. The next commit
-    /// takes pages from the oldest entries, and appends its own.
-    fn free_list(&self, meta_page: MetaPage) -> Result<(), StorageError> {
-        let tree = meta_page.free_list;
+    /// Checks both ends of the free list, which has an entry for each commit with the pages that it has
+    /// freed. The next commit takes pages from the oldest entries, and appends its own.
+    pub(super) fn free_list(&self) -> Result<(), StorageError> {
+        let (tree, txn_id) = (self.meta_page.free_list, self.meta_page.txn_id);
         if tree.depth > 1 {
             self.free_list_leaf(tree, |_| 0)?;
         }
         // An outdated list would hand out pages that are in use.
-        if tree.depth > 0 && self.free_list_leaf(tree, |page| page.len() - 1)? != meta_page.txn_id {
+        if tree.depth > 0 && self.free_list_leaf(tree, |page| page.len() - 1)? != txn_id {
             return Err(malformed(tree.root));
         }
         Ok(())
@@ -221,15 +250,16 @@ impl<'f> PageCheck<'f> {
             let list = self.pages.value(&node)?;
             let is_possible = free_pages(&list).is_some_and(|listed| {
                 // The pages descend, and the first two pages of the file are never free.
-                let bounded = [self.last_page + 1].into_iter().chain(listed).chain([1]);
+                let bounded = [self.meta_page.last_page + 1]
+                    .into_iter()
+                    .chain(listed)
+                    .chain([1]);
                 bounded.is_sorted_by(|one, next| one > next)
             });
             if !is_possible || node.key.len() != 8 || number(node.key) <= txn_id {
                 return Err(malformed(page));
             }
-            if let Some(first) = node.overflow_page() {
-                self.pages.overflow_end(first, node.value_bytes())?;
-            }
+            self.overflow(&node)?;
             txn_id = number(node.key);
         }
         Ok(txn_id)

@@ -36,13 +36,7 @@ pub(super) struct MetaPage {
 impl MetaPage {
     /// The meta page that LMDB chooses when it opens the file.
     pub(super) fn newest(file: &File) -> Result<Self, StorageError> {
-        let first = Self::read(
-            Pages {
-                file,
-                page_bytes: 0,
-            },
-            0,
-        )?;
+        let first = Self::read(Pages::new(file, 0), 0)?;
         let pages = first.pages(file);
         let txn_id = first.txn_id.max(Self::read(pages, 1)?.txn_id);
         Self::of(pages, txn_id)
@@ -58,8 +52,7 @@ impl MetaPage {
     }
 
     pub(super) fn pages(self, file: &File) -> Pages<'_> {
-        let page_bytes = self.page_bytes;
-        Pages { file, page_bytes }
+        Pages::new(file, self.page_bytes)
     }
 
     fn read(pages: Pages<'_>, page: u64) -> Result<Self, StorageError> {
@@ -93,13 +86,13 @@ pub(super) struct Roots {
 impl Roots {
     /// Reads the catalog, and checks that the trees are possible. LMDB would create a tree that the
     /// catalog lacks.
-    pub(super) fn read(file: &File, meta_page: MetaPage) -> Result<Self, StorageError> {
+    pub(super) fn read(pages: Pages<'_>, meta_page: MetaPage) -> Result<Self, StorageError> {
         let (free_list, catalog) = (meta_page.free_list, meta_page.catalog);
         if (free_list.flags, catalog.flags, catalog.depth) != (INTEGER_KEYS, 0, 1) {
             return Err(malformed(meta_page.txn_id % 2));
         }
 
-        let page = meta_page.pages(file).read(catalog.root, 1)?;
+        let page = pages.read(catalog.root, 1)?;
         let tree = |index: usize, name: &str| {
             let node = page.nodes().nth(index);
             let node = node.filter(|it| it.key == name.as_bytes() && it.flags() == TREE_NODE);

@@ -13,7 +13,6 @@ use super::audit::Audit;
 use super::durable_state::{DurableError, DurableState};
 use super::env::Environment;
 use super::manifest::Tally;
-use super::page::Pages;
 use super::page_tree::PageTree;
 use super::read_ahead::ScanAhead;
 use super::records::Records;
@@ -49,6 +48,11 @@ impl Snapshot {
     pub(crate) fn without_comparison(mut self) -> Self {
         self.compares = false;
         self
+    }
+
+    /// LMDB's number of the commit that this transaction has begun at.
+    pub(super) fn id(&self) -> u64 {
+        self.txn.id() as u64
     }
 
     /// Reads the row of `revision` and checks its checksum. `admit` gets the row's stored size
@@ -96,11 +100,12 @@ impl Snapshot {
     /// The pages of the history. `None` if there are none or they cannot be found.
     pub(crate) fn page_tree(&self) -> Option<PageTree<'_>> {
         let env = &self.env;
-        let pages = Pages {
-            file: &env.file,
-            page_bytes: env.page_bytes,
-        };
-        env.watch(|| PageTree::new(pages, env.catalog.get(&self.txn, HISTORY.as_bytes()).ok()??))
+        env.watch(|| {
+            PageTree::new(
+                env.pages(),
+                env.catalog.get(&self.txn, HISTORY.as_bytes()).ok()??,
+            )
+        })
     }
 
     /// Counts a damaged or missing row and returns the error for it.
@@ -188,7 +193,7 @@ impl Snapshot {
                 Ok(row) => {
                     audit.add(&row);
                     next = revision.next();
-                    if is_wanted && !each(row)? {
+                    if is_wanted && !self.env.watch_caller(|| each(row))? {
                         last_wanted = revision;
                     }
                 }
@@ -216,7 +221,7 @@ impl Snapshot {
     }
 
     fn records(&self) -> Result<Records, DurableError> {
-        let mut records = Records::read(&self.env, &self.txn, self.txn.id() as u64)?;
+        let mut records = Records::read(&self.env, &self.txn, self.id())?;
         records.manifest.take_if(|_| !self.compares);
         Ok(records)
     }

@@ -48,7 +48,7 @@ pub(super) fn walk(
     for found in env.tables.iter(txn).map_err(|error| env.error(error))? {
         let (key, stored) = found.map_err(|error| env.error(error))?;
         let (checksum, value) = decode(env, key, stored)?;
-        each(key, value)?;
+        env.watch_caller(|| each(key, value))?;
         tallies.change(key, |tally| tally.add(checksum));
         in_order += u64::from(previous.replace(key) < Some(key));
     }

@@ -42,7 +42,7 @@ pub(crate) fn check(path: &Path) -> Result<(), StorageError> {
             _ => return Err(truncated()),
         }
     }
-    Roots::read(&file, meta).map(drop)
+    Roots::read(meta.pages(&file), meta).map(drop)
 }
 
 /// The pages from `first` on that the free list has.

@@ -14,7 +14,7 @@ use keystead_platform as platform;
 use super::durable_state::DurableState;
 use super::env::Environment;
 use super::manifest::{Manifest, TableTallies, Tally};
-use super::page::{Pages, Tree};
+use super::page::Tree;
 use super::page_check::PageCheck;
 use super::records::{DURABLE_KEY, MANIFEST_KEY, Records};
 use super::roots::MetaPage;
@@ -54,9 +54,10 @@ impl Environment {
 impl<'e> WriteTxn<'e> {
     fn begin(env: &'e Environment) -> Result<Self, StorageError> {
         let txn = env.env.write_txn().map_err(|error| env.error(error))?;
-        let (file, page_bytes, last_txn_id) = (&env.file, env.page_bytes, txn.id() as u64 - 1);
-        let pages = MetaPage::of(Pages { file, page_bytes }, last_txn_id)
-            .and_then(|meta_page| PageCheck::begin(file, meta_page))
+        let last_txn_id = txn.id() as u64 - 1;
+        let pages = MetaPage::of(env.pages(), last_txn_id)
+            .and_then(|meta_page| PageCheck::new(env.pages(), meta_page))
+            .and_then(|check| check.free_list().map(|()| check))
             .map_err(|error| env.error(error))?;
         let stored = Records::read(env, &txn, last_txn_id)?.manifest;
 

@@ -1,13 +1,16 @@
-//! The scrub: reads the whole data file, so that damage is found before a client needs the data.
+//! The scrub: verifies all rows and tables, and then their [pages](crate::lmdb::page_scrub), so that
+//! damage is found before a client needs the data.
 //!
 //! Each step has its own transaction, so a slow scrub keeps no page from being reused.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::store::Store;
+use crate::lmdb::env::Environment;
+use crate::lmdb::page_scrub::PagePosition;
 use crate::lmdb::snapshot::Snapshot;
 use crate::pacing::read_cost;
-use crate::{ReadError, Revision, StorageError, Table};
+use crate::{ReadError, Revision};
 
 /// How many small rows one step reads: a megabyte at most.
 const STEP_ROWS: usize = 2048;
@@ -25,15 +28,22 @@ impl Store {
             if !goes_on() {
                 return Ok(false);
             }
-            next = scrub_rows(&self.snapshot()?, from, upto, step_rows)?;
+            next = scrub_rows(&self.env().snapshot()?, from, upto, step_rows)?;
         }
-        scrub_tables(&self.snapshot()?)?;
-        self.0.state.read().env.check_fit_for_copy()?;
+        self.env().snapshot()?.walk_tables(|_, _| Ok(()))?;
+
+        let mut pages = PagePosition::default();
+        while pages.step(&self.env())? {
+            if !goes_on() {
+                return Ok(false);
+            }
+        }
+        self.env().check_fit_for_copy()?;
         Ok(true)
     }
 
-    fn snapshot(&self) -> Result<Snapshot, StorageError> {
-        self.0.state.read().env.snapshot()
+    fn env(&self) -> Arc<Environment> {
+        self.0.state.read().env.clone()
     }
 }
 
@@ -46,24 +56,9 @@ fn scrub_rows(
 ) -> Result<Option<Revision>, ReadError> {
     let mut next = from;
     snapshot.walk(from, upto, |revision, _, payload| {
-        // A walk does not use the keys of branch pages, but the read of a key does.
-        if snapshot.row_bytes(revision)? == 0 {
-            return Err(snapshot.damaged(revision));
-        }
         next = revision.next();
         rows = rows.saturating_sub(read_cost(payload));
         Ok(rows > 0)
     })?;
     Ok((rows == 0).then_some(next))
-}
-
-fn scrub_tables(snapshot: &Snapshot) -> Result<(), StorageError> {
-    let mut tables = BTreeSet::new();
-    snapshot.walk_tables(|key, _| {
-        tables.extend(key.first().copied().map(Table));
-        Ok(())
-    })?;
-    tables
-        .into_iter()
-        .try_for_each(|it| snapshot.table(it).map(drop))
 }

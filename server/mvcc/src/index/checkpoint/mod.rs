@@ -10,7 +10,7 @@
 //! stream:  head frame, run frames, end frame
 //! head:    1 | format version | revision
 //! run:     2 | entries, keys ascending within and across runs
-//! end:     3 | number of entries | newest revision of the index meanwhile      absent up to 0.6.0
+//! end:     3 | number of entries | [newest revision]      of the index, if above the head's; not up to 0.6.0
 //! entry:   shared | length | the key's rest       shared: bytes in common with the run's key before
 //!          flags u8                               1 tombstone, 2 leased, 4 older versions, 8 first put
 //!          main, as a difference | sub            the difference is to the run's entry before

@@ -59,7 +59,9 @@ impl Checkpoint {
         } else {
             out.push(END);
             put_varint(out, self.entries);
-            put_varint(out, zigzag(index.newest()));
+            if index.newest() > self.checkpoint_revision {
+                put_varint(out, zigzag(index.newest()));
+            }
         }
         let last = out[start + FRAME_HEAD_BYTES] == END;
         close_frame(out, start);

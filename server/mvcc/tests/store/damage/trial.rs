@@ -46,6 +46,7 @@ pub fn run(seed: u64, dir: &Path, announce: impl Fn(&str)) -> Outcome {
         twin: Member::new(dir.join("twin"), &options),
         random: random.fork(),
         has_failed: false,
+        may_spread: false,
     };
 
     let mut files = StoreFiles::of(&trial.damaged.dir);
@@ -65,7 +66,9 @@ pub fn run(seed: u64, dir: &Path, announce: impl Fn(&str)) -> Outcome {
     if state != State::Running {
         trial.damaged.kill();
     }
-    announce(&format!("{state:?}, {}", files.damage(random.u64(..))));
+    let damage = files.damage(random.u64(..));
+    announce(&format!("{state:?}, {damage}"));
+    trial.may_spread = damage.contains("free list") || damage.contains("meta page");
     match trial.use_store(state, &mut program) {
         Err(outcome) => outcome,
         Ok(()) if trial.has_failed => Outcome::Reported,
@@ -79,6 +82,8 @@ struct Trial {
     random: Rng,
     /// Whether the damaged store has returned an error.
     has_failed: bool,
+    /// Whether the damage can make a later commit overwrite a page that is in use.
+    may_spread: bool,
 }
 
 impl Trial {
@@ -88,9 +93,7 @@ impl Trial {
             self.restart()?;
         }
         // In the other trials, a write is the first to meet the damage.
-        if self.random.bool() {
-            self.scrub_and_read();
-        }
+        let has_passed_scrub = self.random.bool() && self.scrub_and_read();
 
         let mut steps = program.steps(self.random.usize(..20));
         let compaction = Step::Apply(Entry::Compact(self.random.i64(0..30)));
@@ -98,6 +101,10 @@ impl Trial {
         for step in &steps {
             self.run(step);
         }
+        assert!(
+            !has_passed_scrub || !self.has_failed || self.may_spread,
+            "the scrub has missed what a write has found"
+        );
         self.compare();
 
         if self.random.bool() {
@@ -139,16 +146,21 @@ impl Trial {
         failure.is_none()
     }
 
-    fn scrub_and_read(&mut self) {
+    /// Returns whether the scrub has found nothing.
+    fn scrub_and_read(&mut self) -> bool {
         let scrubbed = self.damaged.store().scrub(|| true);
         self.compare_by(|comparison| comparison.reads());
-        match scrubbed {
-            Ok(_) => assert!(!self.has_failed, "the scrub has missed the damage"),
+        match &scrubbed {
+            Ok(_) => assert!(
+                !self.has_failed,
+                "the scrub has missed what a read has found"
+            ),
             Err(error) => {
-                assert_reports_damage("the scrub", &error);
+                assert_reports_damage("the scrub", error);
                 self.has_failed = true;
             }
         }
+        scrubbed.is_ok()
     }
 
     fn compare(&mut self) {
