@@ -1,5 +1,6 @@
 package io.keystead
 
+import io.keystead.internal.Calls
 import io.keystead.internal.Followed
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
@@ -95,11 +96,17 @@ public class Session internal constructor(reply: Reply) : AutoCloseable {
     /** Closes the session and deletes the keys that are attached to it. */
     public suspend fun shutdown() {
         if (handle.isClosed) return
-        request("Session.close").released(::close)
+        request("Session.close").released(::forget)
     }
 
-    /** Closes the session in the background. */
+    /** Closes the session like [shutdown], but in the background. Its keys are deleted, and the guards that use it are lost. */
     override fun close() {
+        // Closing the handle would not be enough while a guard or a call uses the session.
+        if (!handle.isClosed) Calls.start(Request("Session.close").long(handle.number)) {}
+        forget()
+    }
+
+    private fun forget() {
         handle.close()
         enter(SessionState.Lost(Loss.REVOKED))
     }

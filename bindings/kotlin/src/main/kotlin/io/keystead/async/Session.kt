@@ -33,7 +33,7 @@ public class Session internal constructor(internal val session: io.keystead.Sess
     /** Writes a key that is deleted when the session ends. */
     public fun put(key: Bytes, value: Bytes): CompletableFuture<PutResult> = future { session.put(key, value) }
 
-    /** Closes the session in the background. */
+    /** Closes the session like [shutdown], but in the background. Its keys are deleted, and the guards that use it are lost. */
     override fun close(): Unit = session.close()
 
     // From here on, bindings/generate writes the code.
