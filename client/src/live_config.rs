@@ -7,6 +7,7 @@ use std::fmt::{self, Display};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -17,6 +18,10 @@ use crate::engine::watch::notice::EventKind;
 use crate::types::error::{Code, Error, Kind, Result};
 use crate::types::key_range::KeyRange;
 use crate::types::mutex::Mutex;
+
+/// After this, `error` reports a change that has not been handled. No sound parser or callback
+/// takes as long, even on a busy machine.
+const STALL_LIMIT: Duration = Duration::from_secs(10);
 
 type Parser<T> = Box<dyn FnMut(&[u8]) -> Result<T, String> + Send>;
 type Callback<T> = Box<dyn FnMut(&T) + Send>;
@@ -43,6 +48,7 @@ type Callback<T> = Box<dyn FnMut(&T) + Send>;
 pub struct LiveConfig<T> {
     state: Arc<Mutex<State<T>>>,
     cache: Arc<ClosedOnDrop>,
+    changes: Arc<Subscription>,
 }
 
 struct State<T> {
@@ -114,7 +120,7 @@ impl<T: Send + Sync + 'static> LiveConfigBuilder<T> {
     async fn open(mut self) -> Result<LiveConfig<T>> {
         let key = self.reader.key.clone();
         let cache = self.client.cache(KeyRange::key(key.clone())).await?;
-        let changes = cache.subscribe();
+        let changes = Arc::new(cache.subscribe());
         // The first notice has the key, except after an offline start.
         let first = changes.take()?.and_then(|it| self.reader.read(it));
         let (current, rejection) = match (first, self.default) {
@@ -136,9 +142,13 @@ impl<T: Send + Sync + 'static> LiveConfigBuilder<T> {
             state: state.clone(),
             _cache: ClosedOnDrop(cache.clone()),
         };
-        tokio::spawn(updater.run(changes));
+        tokio::spawn(updater.run(changes.clone()));
         let cache = Arc::new(ClosedOnDrop(cache));
-        Ok(LiveConfig { state, cache })
+        Ok(LiveConfig {
+            state,
+            cache,
+            changes,
+        })
     }
 }
 
@@ -158,11 +168,23 @@ impl<T> LiveConfig<T> {
     }
 
     /// Why [`LiveConfig::current`] may differ from the stored value: `InvalidArgument` with the
-    /// parser's message, `NotFound`, or the [cache's error](Cache::error). Makes no call to the
-    /// server.
+    /// parser's message, `NotFound`, or the [cache's error](Cache::error). `DeadlineExceeded`: a
+    /// change has not been handled for 10 s, because the parser or the callback blocks, or their
+    /// runtime does not run. Makes no call to the server.
     pub fn error(&self) -> Option<Error> {
-        let stale = self.cache.0.error();
+        let stale = self.cache.0.error().or_else(|| self.stall());
         stale.or_else(|| self.state.lock().rejection.clone())
+    }
+
+    fn stall(&self) -> Option<Error> {
+        (self.changes.behind_for() >= STALL_LIMIT).then(|| {
+            let key = String::from_utf8_lossy(&self.cache.0.keys().key);
+            let message = format!(
+                "the configuration {key:?} is not updated: its parser or callback blocks, or the \
+                 Tokio runtime that opened it does not run"
+            );
+            Error::local(Kind::DeadlineExceeded, Code::DeadlineExceeded, message)
+        })
     }
 
     /// Ends the updates of all clones. Closing it again has no effect. Never waits.
@@ -217,7 +239,7 @@ struct Updater<T> {
 }
 
 impl<T> Updater<T> {
-    async fn run(mut self, changes: Subscription) {
+    async fn run(mut self, changes: Arc<Subscription>) {
         while let Ok(Some(notice)) = changes.next().await {
             match self.reader.read(notice) {
                 Some(Ok(value)) => self.accept(Arc::new(value)),
@@ -267,6 +289,7 @@ impl<T> Clone for LiveConfig<T> {
         LiveConfig {
             state: self.state.clone(),
             cache: self.cache.clone(),
+            changes: self.changes.clone(),
         }
     }
 }

@@ -161,6 +161,24 @@ impl CacheSubscription {
         })
     }
 
+    /// Takes the notices that are ready, which may be none. It waits for nothing, not even for a
+    /// pending [`CacheSubscription::next_batch`].
+    ///
+    /// With one I/O thread, the results of both methods arrive in the order of their notices.
+    ///
+    /// # Errors
+    /// If the cache has failed, the error that ended it.
+    pub fn ready_batch(&self, most: usize) -> Call<Vec<CacheNotice>> {
+        let this = self.clone();
+        Call::new(async move {
+            let (subscription, prefetch) = this.0.get().ok_or_else(Error::forked)?;
+            match prefetch.try_take()? {
+                Some(left) => Ok(vec![left]),
+                None => Ok(subscription.ready_batch(most)?),
+            }
+        })
+    }
+
     /// Takes a notice that an earlier batch has left, if there is one.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryFutureExt as _;
+use futures::{FutureExt as _, TryFutureExt as _};
 use keystead_client as client;
 use tokio::sync::oneshot;
 
@@ -95,10 +95,12 @@ impl<T: Send + 'static> Call<T> {
         let Some(prepared) = self.0.take() else {
             return Call::failed(Error::forked());
         };
-        let work = prepared.into_work();
+        let mut work = prepared.into_work();
         Call::of(UntypedCall::Work(Box::pin(async move {
-            let done = tokio::time::timeout(limit, work).await;
-            done.unwrap_or_else(|_| Err(late(limit)))
+            let done = tokio::time::timeout(limit, &mut work).await.ok();
+            // A busy runtime makes work yield although its result is ready, which is no timeout.
+            let done = done.or_else(|| tokio::task::unconstrained(work).now_or_never());
+            done.unwrap_or_else(|| Err(late(limit)))
         })))
     }
 
@@ -244,6 +246,21 @@ mod tests {
             Ok(true)
         });
         assert!(matches!(call.wait(None, || false), Ok(true)));
+    }
+
+    #[test]
+    fn a_result_that_is_ready_is_no_timeout_on_a_busy_runtime() {
+        let yielding = Call::new(async {
+            // Long enough for the limit to pass, and then more steps than Tokio allows at once.
+            tokio::task::consume_budget().await;
+            thread::sleep(Duration::from_millis(5));
+            for _ in 0..10_000 {
+                tokio::task::consume_budget().await;
+            }
+            Ok(())
+        });
+        let limited = yielding.within(Some(Duration::ZERO), Error::not_awaited);
+        assert_eq!(limited.wait(None, || false), Ok(()));
     }
 
     #[test]

@@ -17,11 +17,16 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         }
         "Cache.next" => {
             let subscription: CacheSubscription = args.object()?;
-            let next = subscription.next_batch(args.batch_size()?, args.limit()?);
+            let next = subscription.next_batch(args.batch_size()?, None);
             return Ok(Some(
                 next.try_map(|it| it.map(Reservation::batch).transpose())
                     .into(),
             ));
+        }
+        "Cache.ready" => {
+            let subscription: CacheSubscription = args.object()?;
+            let ready = subscription.ready_batch(args.batch_size()?);
+            return Ok(Some(ready.into()));
         }
         _ => {}
     }

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -48,6 +49,8 @@ debug_fields!(Subscription, |it| cache: it.cache);
 pub(super) struct Inbox {
     waiting: Mutex<Waiting>,
     changed: Notify,
+    /// When the subscriber was first woken since it last waited.
+    woken_at: Mutex<Option<Instant>>,
 }
 
 struct Waiting {
@@ -90,6 +93,7 @@ impl Subscription {
             if notice.is_some() || self.inbox.status().1 {
                 return Ok(notice);
             }
+            *self.inbox.woken_at.lock() = None;
             changed.await;
         }
     }
@@ -103,6 +107,21 @@ impl Subscription {
         let Some(first) = self.next().await? else {
             return Ok(None);
         };
+        Ok(Some(self.batch_from(first, most)))
+    }
+
+    /// Like [`Subscription::next_batch`], but it never waits: the batch is empty if no notice is
+    /// ready.
+    ///
+    /// # Errors
+    /// See [`Subscription::next`].
+    #[doc(hidden)]
+    pub fn ready_batch(&self, most: usize) -> Result<Vec<CacheNotice>> {
+        let first = self.take()?;
+        Ok(first.map_or_else(Vec::new, |first| self.batch_from(first, most)))
+    }
+
+    fn batch_from(&self, first: CacheNotice, most: usize) -> Vec<CacheNotice> {
         let mut changes = first.changes();
         let mut batch = vec![first];
         while changes < most
@@ -111,7 +130,7 @@ impl Subscription {
             changes += notice.changes();
             batch.push(notice);
         }
-        Ok(Some(batch))
+        batch
     }
 
     /// Cancels the subscription and discards the queued changes. Never waits.
@@ -121,6 +140,12 @@ impl Subscription {
             ..Waiting::default()
         };
         self.inbox.wake();
+    }
+
+    /// How long the reader has had notices to handle without catching up.
+    pub(crate) fn behind_for(&self) -> Duration {
+        let woken_at = *self.inbox.woken_at.lock();
+        woken_at.map_or(Duration::ZERO, |it| it.elapsed())
     }
 
     /// The next notice, if one is ready.
@@ -188,6 +213,7 @@ impl Inbox {
     }
 
     pub(super) fn wake(&self) {
+        self.woken_at.lock().get_or_insert_with(Instant::now);
         self.changed.notify_waiters();
     }
 

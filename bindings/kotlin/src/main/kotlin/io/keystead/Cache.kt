@@ -9,7 +9,6 @@ import io.keystead.internal.done
 import io.keystead.internal.now
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
-import kotlin.time.Duration
 
 /**
  * A copy of a key range in this process, which a watch keeps up to date. Reading it costs no request and does not leave the JVM.
@@ -77,7 +76,7 @@ public class Cache private constructor(
     /** All keys first, and then every change. */
     public fun subscribe(): Flow<CacheEvent> = flow {
         Handle(request("Cache.subscribe").now { handle }, "subscription").use { subscription ->
-            while (true) (next(subscription.get(), null).await { events() } ?: break).forEach { emit(it) }
+            while (true) (next(subscription.get()).await { events() } ?: break).forEach { emit(it) }
         }
     }
 
@@ -108,14 +107,17 @@ public class Cache private constructor(
 
         private fun follow(subscription: Handle, contents: CacheContents) {
             val native = subscription.get()
-            subscription.follow { reply -> if (reply == null || contents.apply(reply)) next(native, null) else null }
+            subscription.follow { reply -> if (reply == null || contents.apply(reply)) next(native) else null }
         }
     }
 }
 
 private const val BATCH = 10_000L
 
-internal fun next(subscription: Long, limit: Duration?) = Request("Cache.next").long(subscription).long(BATCH).limit(limit)
+private fun next(subscription: Long) = Request("Cache.next").long(subscription).long(BATCH)
+
+/** Takes the events that are ready, which may be none. */
+internal fun ready(subscription: Long) = Request("Cache.ready").long(subscription).long(BATCH)
 
 internal fun Reply.events(): List<CacheEvent>? = optional { list { CacheEvent.read(this) } }
 

@@ -186,6 +186,22 @@ class WarningsTest {
     }
 
     @Test
+    void a_configuration_reports_a_failure_that_has_ended_its_updates(io.keystead.blocking.Client client) throws Exception {
+        client.put("k", "1");
+        try (var config = client.config("k", value -> Integer.parseInt(value.toString()))) {
+            logger.setFilter(record -> {
+                if (record.getMessage().contains("keeping the current value")) throw new NoClassDefFoundError("planted");
+                return true;
+            });
+            client.put("k", "many");
+            while (config.getError() == null) Thread.sleep(10);
+            assertInstanceOf(NoClassDefFoundError.class, config.getError().getCause());
+        } finally {
+            logger.setFilter(null);
+        }
+    }
+
+    @Test
     void a_candidacy_that_cannot_continue_is_reported(io.keystead.blocking.Client client) throws Exception {
         try (var session = client.async().session().get()) {
             var election = client.election("own", Owner.session(session));

@@ -1,5 +1,7 @@
 package io.keystead
 
+import kotlinx.coroutines.async
+import kotlinx.coroutines.awaitAll
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
@@ -31,6 +33,15 @@ class LiveConfigTest(kind: Kind) : Scenarios(kind) {
 
         config.close()
         config.reaches(8, ErrorKind.CLOSED)
+    }
+
+    @Test
+    fun configurations_that_open_at_once_all_start_with_the_stored_value() = scenario {
+        other.put("workers", "4")
+        repeat(3) {
+            val opening = List(500) { async { client.config("workers", default = 1, parse = ::parse).use { it.current } } }
+            assertEquals(setOf(4), opening.awaitAll().toSet())
+        }
     }
 
     @Test

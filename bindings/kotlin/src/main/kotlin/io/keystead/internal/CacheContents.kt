@@ -4,18 +4,16 @@ import io.keystead.Bytes
 import io.keystead.Cache
 import io.keystead.CacheEvent
 import io.keystead.CacheView
-import io.keystead.ErrorKind
 import io.keystead.KeyValue
 import io.keystead.Keys
 import io.keystead.KeysteadException
 import io.keystead.Revision
 import io.keystead.events
-import io.keystead.next
+import io.keystead.ready
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.withContext
 import java.util.TreeMap
 import java.util.concurrent.ConcurrentHashMap
-import kotlin.time.Duration
 
 /** The keys of a [Cache]. The responses of [subscription] are applied in their order, so that the keys never go back. */
 internal class CacheContents(private val subscription: Handle) {
@@ -61,18 +59,16 @@ internal class CacheContents(private val subscription: Handle) {
         do {
             val applied = CompletableDeferred<Boolean>()
             // Not cancelled with the coroutine, because the answer's changes would be lost.
-            Calls.startInOrder(next(subscription.number, Duration.ZERO)) { applied.complete(applyIfAny(it)) }
+            Calls.startInOrder(ready(subscription.number)) { applied.complete(apply(it) { list { CacheEvent.read(this) } }) }
         } while (applied.await())
         ended?.let { throw it }
     }
 
-    /** Applies a response, unless it says that nothing has changed. */
-    private fun applyIfAny(reply: Reply): Boolean = reply.failure?.kind != ErrorKind.DEADLINE_EXCEEDED && apply(reply)
-
-    /** Applies a response. Returns false if the cache has ended. */
-    fun apply(reply: Reply): Boolean {
+    /** Applies a response. Returns false if it has no events, or the cache has ended. */
+    fun apply(reply: Reply, read: Reply.() -> List<CacheEvent>? = { events() }): Boolean {
         try {
-            val events = reply.read { events() } ?: throw KeysteadException.closed("cache")
+            val events = reply.read(read) ?: throw KeysteadException.closed("cache")
+            if (events.isEmpty()) return false
             applyAll(events, reply)
         } catch (failure: Exception) {
             end(failure as? KeysteadException ?: KeysteadException.mismatch(failure.toString()))
