@@ -2,6 +2,7 @@
 #pragma once
 
 #include <keystead/cache.hpp>
+#include <keystead/failure.hpp>
 #include <keystead/fork_safe_mutex.hpp>
 
 #include <functional>
@@ -22,18 +23,6 @@ namespace detail {
 /// What a parser makes of a stored value.
 template <class Parse>
 using Parsed = std::decay_t<std::invoke_result_t<Parse&, const std::string&>>;
-
-/// An error that does not come from the C library. `code` is gRPC's.
-inline Error local_error(ErrorKind kind, int code, std::string message) {
-    const auto owned = std::make_shared<std::pair<ks_error, std::string>>(ks_error{}, std::move(message));
-    ks_error& raw = owned->first;
-    raw.kind = static_cast<int>(kind);
-    raw.retryable = kind == ErrorKind::Unavailable;
-    raw.code = code;
-    raw.message = owned->second.c_str();
-    raw.endpoint = "";
-    return Error(std::shared_ptr<const ks_error>(owned, &raw));
-}
 
 /// One thread applies the changes, and any thread may read. A forked child continues with its copy.
 template <class T>
@@ -74,10 +63,8 @@ public:
         std::shared_ptr<const T> value;
         try {
             value = std::make_shared<const T>(parse_(*stored));
-        } catch (const std::exception& error) {
-            return reject(stored, ErrorKind::InvalidArgument, 3, " is invalid", std::string(": ") + error.what());
         } catch (...) {
-            return reject(stored, ErrorKind::InvalidArgument, 3, " is invalid", "");
+            return reject(stored, ErrorKind::InvalidArgument, 3, " is invalid", ": " + caught_message());
         }
         record(stored, std::move(value), std::nullopt);
         return true;
@@ -85,11 +72,7 @@ public:
 
     /// Passes the current value to the callback, if there is one.
     void notify() const {
-        try {
-            if (on_change_) on_change_(*current());
-        } catch (const std::exception& error) {
-            ks_log_mistake(("the callback of " + name() + " threw an exception: " + error.what()).c_str());
-        }
+        if (on_change_) logging_exception(name(), [this] { on_change_(*current()); });
     }
 
 private:

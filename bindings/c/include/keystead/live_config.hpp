@@ -34,8 +34,9 @@ public:
         return value_->current();
     }
 
-    /// Why `current` may differ from the stored value: `InvalidArgument` with the parser's message, `NotFound`, or the
-    /// error of a cache, such as `Unavailable`. Sends no request.
+    /// Why `current` may differ from the stored value: `InvalidArgument` with the parser's message, `NotFound`, the
+    /// error of a cache, such as `Unavailable`, or whatever else has stopped the updates. `DeadlineExceeded` means that
+    /// the parser or the callback has blocked for 10 s. Sends no request.
     std::optional<Error> error() const {
         const auto follower = follower_of_this_process();
         if (!follower) return detail::local_error(ErrorKind::Closed, 1, value_->name() + " was closed");

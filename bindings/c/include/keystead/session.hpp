@@ -1,6 +1,7 @@
 // Leases, and sessions that keep one alive.
 #pragma once
 
+#include <keystead/failure.hpp>
 #include <keystead/kv.hpp>
 
 namespace keystead {
@@ -68,6 +69,19 @@ inline LeaseStatus lease_status(const ks_lease_status& from) {
 
 inline std::vector<std::int64_t> leases(const ks_leases& from) { return {from.ids, from.ids + from.len}; }
 
+/// Receives the result or the error of the wait for a session's loss.
+template <class Callback>
+struct LossCallback {
+    Callback callback;
+
+    void operator()(Loss cause) {
+        logging_exception("a session", [&] { callback(cause); });
+    }
+
+    /// The wait itself fails only when the client is closed.
+    void operator()(const Error&) { (*this)(Loss::Revoked); }
+};
+
 }  // namespace detail
 
 template <class Face>
@@ -104,18 +118,19 @@ class [[nodiscard]] Session : public detail::Owner<BasicSession, ks_session_clos
 public:
     using Owner::Owner;
 
-    /// Calls a function with the `Loss` when the session is lost. It must not throw. It runs in turn with the other
-    /// callbacks; if those may block, use `on_lost_nonblocking`.
+    /// Calls a function with the `Loss` when the session is lost. Its exception is logged. It runs in turn with the
+    /// other callbacks; if those may block, use `on_lost_nonblocking`.
     template <class Callback>
     Running on_lost(Callback callback) const {
-        // The wait itself fails only when the client is closed.
-        return async().lost().then(callback, [callback](const Error&) mutable { callback(Loss::Revoked); });
+        const detail::LossCallback<Callback> each{std::move(callback)};
+        return async().lost().then(each, each);
     }
 
     /// Like `on_lost`, but a blocked callback does not delay it. It must not block: see `Call::then_nonblocking`.
     template <class Callback>
     Running on_lost_nonblocking(Callback callback) const {
-        return async().lost().then_nonblocking(callback, [callback](const Error&) mutable { callback(Loss::Revoked); });
+        const detail::LossCallback<Callback> each{std::move(callback)};
+        return async().lost().then_nonblocking(each, each);
     }
 };
 

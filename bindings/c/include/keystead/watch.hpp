@@ -2,6 +2,7 @@
 #pragma once
 
 #include <keystead/exit.hpp>
+#include <keystead/failure.hpp>
 #include <keystead/kv.hpp>
 #include <keystead/thread.hpp>
 
@@ -329,8 +330,9 @@ private:
             const std::lock_guard<std::recursive_mutex> lock(calling);
             try {
                 if (!cancelled.is_set()) permit.run(callback);
-            } catch (const std::exception& error) {
-                std::fprintf(stderr, "keystead: the callback of a watch threw an exception: %s\n", error.what());
+            } catch (...) {
+                const std::string message = detail::caught_message();
+                std::fprintf(stderr, "keystead: the callback of a watch threw an exception: %s\n", message.c_str());
             }
         }
 

@@ -28,12 +28,13 @@ SCENARIO(a_callback_gets_every_change_although_it_raises) {
     listener = client.watch("k").on_event([&](const Event& event) {
         seen += event.kv.value;
         if (seen == "1") throw std::runtime_error("expected by this test");
+        if (seen == "12") throw 42;
         listener = {};
         ended = true;
     });
-    for (const char* value : {"1", "2", "3"}) client.put("k", value);
+    for (const char* value : {"1", "2", "3", "4"}) client.put("k", value);
     until([&] { return ended.load(); });
-    expect(seen == "12");
+    expect(seen == "123");
 }
 
 SCENARIO(the_first_callback_can_stop_its_watch) {
