@@ -12,6 +12,8 @@ import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
@@ -26,6 +28,7 @@ import org.springframework.context.PayloadApplicationEvent;
 import org.springframework.core.env.Environment;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.PropertySource;
+import org.springframework.scheduling.config.ScheduledTaskHolder;
 
 /** The common cases, and the guarantees that the starter has beyond them. */
 @ExtendWith(KeysteadExtension.class)
@@ -76,6 +79,38 @@ class RefreshTest extends RefreshCases {
             });
             change("shop.price: 1");
             assertEquals(List.of(1, 1), List.of(price(application, "plain"), price(application, "scoped")));
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"@PostConstruct", "afterPropertiesSet"})
+    void a_bean_that_rejects_a_value_while_it_initialises_runs_with_the_old_ones(String callback) throws Exception {
+        store("pool: {threads: 4, queue.size: 10}");
+        try (var application = startWithoutGateway("spring.main.sources=" + Pool.class.getName())) {
+            var pool = application.getBean(Pool.class);
+            change("pool: {threads: 5, queue.size: 20, rejected-in: '" + callback + "'}");
+            assertEquals(List.of(4, 10, List.of(4)), List.of(pool.threads, pool.getQueue().size, pool.running));
+            change("pool: {threads: 6, queue.size: 30}");
+            assertEquals(List.of(6, 30, List.of(6)), List.of(pool.threads, pool.getQueue().size, pool.running));
+        }
+    }
+
+    @Test
+    void a_job_in_the_refresh_scope_has_one_schedule_with_the_latest_valid_values() throws Exception {
+        store("report.copies: 1");
+        try (var application = startWithoutGateway("spring.main.sources=" + Reports.class.getName())) {
+            var sent = application.getBean(Reports.class).sent;
+            var scheduler = application.getBean(ScheduledTaskHolder.class);
+            assertEquals(1, sent.take());
+            for (int copies = 2; copies <= 3; copies++) {
+                // Nothing uses the bean, which would create it again.
+                change("report.copies: " + copies);
+                assertEquals(1, scheduler.getScheduledTasks().size());
+                while (sent.take() != copies) continue;
+
+                change("report.copies: many");
+                assertEquals(0, scheduler.getScheduledTasks().size());
+            }
         }
     }
 

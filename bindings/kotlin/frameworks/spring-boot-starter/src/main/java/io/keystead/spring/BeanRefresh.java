@@ -3,7 +3,6 @@ package io.keystead.spring;
 import java.lang.System.Logger.Level;
 import java.util.Set;
 import org.springframework.aop.framework.AopInfrastructureBean;
-import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
 import org.springframework.boot.context.properties.ConfigurationPropertiesBindingPostProcessor;
@@ -60,11 +59,11 @@ class BeanRefresh {
         var binder = context.getBean(ConfigurationPropertiesBindingPostProcessor.class);
         try {
             var prefix = ConfigurationPropertyName.of(bean.getAnnotation().prefix());
-            var live = withoutProxies(bean.getInstance());
+            var live = Proxies.unwrap(bean.getInstance());
             var copy = new WorkingCopy(live, prefix, this::hasPropertiesBelow);
             binder.postProcessBeforeInitialization(copy.get(), bean.getName());
             assign(bean.getName(), live, copy);
-        } catch (Exception failure) {
+        } catch (Exception | Error failure) {
             var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
             LOG.log(Level.ERROR, "The bean " + bean.getName() + " refuses the properties in the store: " + cause, failure);
         }
@@ -75,10 +74,5 @@ class BeanRefresh {
             if (source.containsDescendantOf(name) == ConfigurationPropertyState.PRESENT) return true;
         }
         return false;
-    }
-
-    private static Object withoutProxies(Object bean) {
-        var target = AopProxyUtils.getSingletonTarget(bean);
-        return target == null ? bean : withoutProxies(target);
     }
 }

@@ -61,15 +61,50 @@ final class CloudRefresh extends BeanRefresh {
         return !never.contains(bean.getName()) && !never.contains(ClassUtils.getUserClass(bean.getInstance()).getName());
     }
 
-    /** Spring Cloud destroys and initialises a bean around its binding, so its beans compute derived values in these callbacks. */
+    /**
+     * Spring Cloud destroys and initialises a bean around its binding, so its beans compute derived values in these callbacks. They also
+     * validate there: a bean that fails to initialise gets its old values back, and is initialised with those.
+     */
     @Override
     void assign(String name, Object live, WorkingCopy copy) throws Exception {
-        var annotations = localBeans(InitDestroyAnnotationBeanPostProcessor.class);
-        annotations.forEach(processor -> processor.postProcessBeforeDestruction(live, name));
-        if (live instanceof DisposableBean disposable) disposable.destroy();
+        destroy(name, live);
         copy.publish();
-        annotations.forEach(processor -> processor.postProcessBeforeInitialization(live, name));
-        if (live instanceof InitializingBean initializing) initializing.afterPropertiesSet();
+        try {
+            initialize(name, live);
+        } catch (Exception | Error refusal) {
+            copy.revert();
+            try {
+                initialize(name, live);
+            } catch (Exception | Error failure) {
+                LOG.log(Level.ERROR, "The bean " + name + " also fails to initialise with its old properties, so it stays destroyed", failure);
+            }
+            throw refusal;
+        }
+    }
+
+    /** As in Spring, a failure is logged and prevents nothing. */
+    private void destroy(String name, Object bean) {
+        annotationProcessors().forEach(processor -> processor.postProcessBeforeDestruction(bean, name));
+        try {
+            if (bean instanceof DisposableBean disposable) disposable.destroy();
+        } catch (Exception | Error failure) {
+            LOG.log(Level.WARNING, "The method destroy of the bean " + name + " failed", failure);
+        }
+    }
+
+    private void initialize(String name, Object bean) throws Exception {
+        annotationProcessors().forEach(processor -> processor.postProcessBeforeInitialization(bean, name));
+        try {
+            if (bean instanceof InitializingBean initializing) initializing.afterPropertiesSet();
+        } catch (Exception | Error failure) {
+            // Stops what @PostConstruct has started.
+            annotationProcessors().forEach(processor -> processor.postProcessBeforeDestruction(bean, name));
+            throw failure;
+        }
+    }
+
+    private List<InitDestroyAnnotationBeanPostProcessor> annotationProcessors() {
+        return localBeans(InitDestroyAnnotationBeanPostProcessor.class);
     }
 
     private <T> List<T> localBeans(Class<T> type) {

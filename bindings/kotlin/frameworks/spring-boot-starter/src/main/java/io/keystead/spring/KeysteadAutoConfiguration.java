@@ -3,7 +3,6 @@ package io.keystead.spring;
 import io.keystead.blocking.Client;
 import io.keystead.shedlock.KeysteadLockProvider;
 import net.javacrumbs.shedlock.core.LockProvider;
-import org.springframework.beans.factory.config.ConfigurableBeanFactory;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -48,7 +47,7 @@ public class KeysteadAutoConfiguration {
     }
 
     @Bean
-    static OncePerTickPostProcessor keysteadOncePerTickPostProcessor(ConfigurableBeanFactory beans) {
+    static OncePerTickPostProcessor keysteadOncePerTickPostProcessor(ConfigurableListableBeanFactory beans) {
         return new OncePerTickPostProcessor(beans);
     }
 

@@ -18,10 +18,13 @@ import org.springframework.aop.framework.autoproxy.AbstractBeanFactoryAwareAdvis
 import org.springframework.aop.support.AopUtils;
 import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
-import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.config.DestructionAwareBeanPostProcessor;
 import org.springframework.beans.factory.config.EmbeddedValueResolver;
 import org.springframework.boot.convert.DurationStyle;
+import org.springframework.context.ApplicationEvent;
+import org.springframework.context.ApplicationListener;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.MethodIntrospector.MetadataLookup;
 import org.springframework.core.Ordered;
@@ -36,7 +39,7 @@ import org.springframework.util.function.SingletonSupplier;
  * Puts a proxy before each method with {@link OncePerTick}. A method that the proxy could not guard fails the application's start, and so do
  * two that have the same job.
  */
-final class OncePerTickPostProcessor implements BeanPostProcessor, Ordered {
+final class OncePerTickPostProcessor implements DestructionAwareBeanPostProcessor, ApplicationListener<ApplicationEvent>, Ordered {
     private final ConfigurableBeanFactory beans;
     private final StringValueResolver placeholders;
 
@@ -48,8 +51,11 @@ final class OncePerTickPostProcessor implements BeanPostProcessor, Ordered {
     /** The method and the bean of each job. */
     private final Map<String, String> owners = new ConcurrentHashMap<>();
 
-    OncePerTickPostProcessor(ConfigurableBeanFactory beans) {
+    private final RefreshScopedJobs refreshScoped;
+
+    OncePerTickPostProcessor(ConfigurableListableBeanFactory beans) {
         this.beans = beans;
+        this.refreshScoped = new RefreshScopedJobs(beans);
         this.placeholders = new EmbeddedValueResolver(beans);
         this.client = SingletonSupplier.of(() -> beans.getBean(Client.class));
         this.lifecycle = SingletonSupplier.of(() -> beans.getBean(JobLifecycle.class));
@@ -69,7 +75,24 @@ final class OncePerTickPostProcessor implements BeanPostProcessor, Ordered {
         MetadataLookup<OncePerTick> lookup = method -> AnnotatedElementUtils.findMergedAnnotation(method, OncePerTick.class);
         MethodIntrospector.selectMethods(type, lookup).forEach((method, options) -> jobs.put(method, job(name, method, options)));
         if (jobs.isEmpty()) return bean;
-        return new Advising(beans, call -> intercept(jobs, call)).postProcessAfterInitialization(bean, name);
+        var proxy = new Advising(beans, call -> intercept(jobs, call)).postProcessAfterInitialization(bean, name);
+        refreshScoped.add(name, proxy);
+        return proxy;
+    }
+
+    @Override
+    public boolean requiresDestruction(Object bean) {
+        return refreshScoped.contains(bean);
+    }
+
+    @Override
+    public void postProcessBeforeDestruction(Object bean, String name) {
+        refreshScoped.cancel(bean);
+    }
+
+    @Override
+    public void onApplicationEvent(ApplicationEvent event) {
+        if (SpringCloud.isScopeRefreshed(event)) refreshScoped.recreate();
     }
 
     private ScheduledJob job(String bean, Method method, OncePerTick options) {

@@ -1,5 +1,6 @@
 package io.keystead.spring;
 
+import org.springframework.context.ApplicationEvent;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
@@ -13,6 +14,11 @@ final class SpringCloud {
 
     static boolean refreshes(Environment environment) {
         return IS_PRESENT && !"false".equalsIgnoreCase(environment.getProperty("spring.cloud.refresh.enabled"));
+    }
+
+    /** Whether the event says that beans of the refresh scope were destroyed. */
+    static boolean isScopeRefreshed(ApplicationEvent event) {
+        return event.getClass().getName().equals("org.springframework.cloud.context.scope.refresh.RefreshScopeRefreshedEvent");
     }
 
     /**

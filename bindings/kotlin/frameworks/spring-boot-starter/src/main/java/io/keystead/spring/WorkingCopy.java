@@ -29,6 +29,9 @@ final class WorkingCopy {
     private final Object copy;
     private final List<CopiedField> fields = new ArrayList<>();
 
+    /** The steps that undo {@link #publish}. */
+    private final List<Runnable> reversal = new ArrayList<>();
+
     /**
      * @param value what the copy began with
      * @param contents its elements or entries at that time, or null if it is no collection or map
@@ -66,10 +69,20 @@ final class WorkingCopy {
                 var value = ReflectionUtils.getField(before.field(), copy);
                 if (before.nested() != null && value == before.value()) {
                     before.nested().publish();
+                    reversal.add(before.nested()::revert);
                 } else if (hasChanged(before, value)) {
+                    var old = ReflectionUtils.getField(before.field(), live);
                     ReflectionUtils.setField(before.field(), live, value);
+                    reversal.add(() -> ReflectionUtils.setField(before.field(), live, old));
                 }
             }
+        }
+    }
+
+    /** Gives the fields that {@link #publish} has assigned their old values. */
+    void revert() {
+        synchronized (live) {
+            reversal.forEach(Runnable::run);
         }
     }
 
