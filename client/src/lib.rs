@@ -357,6 +357,8 @@ pub use config::telemetry::{
 };
 pub use connect::ClientBuilder;
 pub use election::observe::{LeaderEvent, Observer};
+#[doc(hidden)]
+pub use election::retry::{CampaignFailure, RetryPolicy};
 pub use election::{Election, Leadership};
 pub use engine::channel::srv::look_up_endpoints;
 pub use engine::watch::notice::{Event, EventKind, Lag, Notice, ResetCause};

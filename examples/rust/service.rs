@@ -42,7 +42,9 @@ async fn serve(client: &Client, address: &str) -> Result {
     let endpoint = Endpoint::new(address);
     let _registration = client.register("services/report", endpoint).await?;
 
-    let election = client.election("elections/report");
+    let election = client
+        .election("elections/report")
+        .with_retry_refusals(true);
     let work = |leadership| report(leadership, address, &peers, &workers);
     Ok(election.lead(address.to_owned(), work).await?)
 }

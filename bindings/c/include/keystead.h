@@ -2799,6 +2799,17 @@ ks_call *ks_campaign(ks_client *client,
                      const ks_lock_options *options);
 
 /**
+ * Decides for a long-running candidate whether it campaigns again. Returns the pause before the next campaign, or -1 to give up. Sends no
+ * request.
+ *
+ * `error` is that of the failed `ks_campaign`, or NULL after a term, however that has ended. `has_own_session` says whether the options have a
+ * `session`. With `retry_refusals` the candidate outlasts what an operator can repair, such as a missing permission.
+ */
+int64_t ks_campaign_pause_ms(const ks_error *error,
+                             bool has_own_session,
+                             bool retry_refusals);
+
+/**
  * Observes an election. Sends no request. NULL, with an error, if an argument is wrong.
  */
 ks_observer *ks_observe(ks_client *client, ks_bytes name, ks_error **error);

@@ -35,6 +35,28 @@ pub unsafe extern "C" fn ks_campaign(
     }
 }
 
+/// Decides for a long-running candidate whether it campaigns again. Returns the pause before the next campaign, or -1 to give up. Sends no
+/// request.
+///
+/// `error` is that of the failed `ks_campaign`, or NULL after a term, however that has ended. `has_own_session` says whether the options have a
+/// `session`. With `retry_refusals` the candidate outlasts what an operator can repair, such as a missing permission.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_campaign_pause_ms(
+    error: *const ks_error,
+    has_own_session: bool,
+    retry_refusals: bool,
+) -> i64 {
+    // SAFETY: the program passes valid pointers, as the header says.
+    let error = unsafe { error.as_ref() };
+    let failure = error.map(|it| facade::campaign_failure(it.kind, it.retryable));
+    let policy = facade::RetryPolicy {
+        has_own_session,
+        retry_refusals,
+    };
+    let pause = policy.pause_after(failure);
+    pause.map_or(-1, |it| it.as_millis().try_into().unwrap_or(i64::MAX))
+}
+
 /// Observes who leads. Freeing it stops it.
 pub struct ks_observer(());
 handle!(ks_observer => facade::LeaderObserver, "observer", |observer| observer.close());

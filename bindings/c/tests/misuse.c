@@ -186,7 +186,7 @@ static void ignore_record(void *user, ks_log_level level, const char *message) {
 /* Calls a function that returns at once. */
 static void *random_result(void) {
     ks_server_options no_program = {.size = chance(2) * sizeof no_program, .binary = "/nothing"};
-    switch (chance(57)) {
+    switch (chance(58)) {
     case 0: return ks_namespace(any(), bytes(), &error);
     case 1: return ks_with_options(any(), ANY(ks_call_options), &error);
     case 2: return ks_endpoints(any(), &error);
@@ -243,6 +243,7 @@ static void *random_result(void) {
     case 53: return ks_stm_is_outdated(any()), NULL;
     case 54: return ks_client_status(any(), &error);
     case 55: return ks_after_fork(any(), chance(2), &error);
+    case 56: return ks_campaign_pause_ms(chance(2) ? &(ks_error){.kind = small()} : NULL, chance(2), chance(2)), NULL;
     default: return ks_cancel(any()), NULL;
     }
 }

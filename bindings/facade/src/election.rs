@@ -67,6 +67,11 @@ impl Election {
         })
     }
 
+    /// Whether candidates use a session of the application.
+    pub fn has_own_session(&self) -> bool {
+        matches!(self.by, SessionChoice::Session(_))
+    }
+
     /// Reads the current leader's key, with the value that it proclaimed last.
     pub fn leader(&self) -> Call<Option<KeyValue>> {
         let this = self.clone();

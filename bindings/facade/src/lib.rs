@@ -30,6 +30,7 @@ pub mod arguments;
 mod blocking;
 mod cache;
 mod call;
+mod candidate;
 mod check;
 mod client;
 mod completions;
@@ -64,6 +65,7 @@ mod watch;
 
 pub use cache::{Cache, CacheSubscription};
 pub use call::Call;
+pub use candidate::campaign_failure;
 pub use check::{Check, CheckOptions, CheckRunner};
 pub use client::Client;
 pub use completions::Completions;
@@ -71,6 +73,7 @@ pub use connect::{Connect, call_options};
 pub use election::{Election, LeaderObserver};
 pub use error::{Error, Result};
 pub use job::{JobRun, JobSchedule, StartJob};
+pub use keystead_client::RetryPolicy;
 pub use keystead_client::bytes::Bytes;
 pub use keystead_client::{
     Access, AddedMember, Alarm, AlarmKind, Alarms, AuthStatus, CacheNotice, CacheOptions,

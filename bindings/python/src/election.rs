@@ -14,6 +14,17 @@ impl Election {
     fn observe(&self) -> LeaderObserver {
         LeaderObserver(self.0.observe())
     }
+
+    /// The seconds until a candidate's next campaign, or None if it gives up. `failure` has the
+    /// number of the error's kind, and whether it is retryable.
+    fn pause_after(&self, failure: Option<(i32, bool)>, retry_refusals: bool) -> Option<f64> {
+        let policy = facade::RetryPolicy {
+            has_own_session: self.0.has_own_session(),
+            retry_refusals,
+        };
+        let failure = failure.map(|(kind, retryable)| facade::campaign_failure(kind, retryable));
+        policy.pause_after(failure).map(|it| it.as_secs_f64())
+    }
 }
 
 #[pymethods]

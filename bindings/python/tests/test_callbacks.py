@@ -162,12 +162,12 @@ def test_a_candidate_leads_again_after_a_loss(other, caplog):
 
     with election.lead("me", work) as candidate:
         failed, lost = terms.get(timeout=LIMIT), terms.get(timeout=LIMIT)
-        assert candidate.leads and errors(caplog) == [ZeroDivisionError]
+        assert candidate.leads and candidate.active and errors(caplog) == [ZeroDivisionError]
         other.delete(lost.key)
         assert terms.get(timeout=LIMIT) is False
         assert failed.term < lost.term < terms.get(timeout=LIMIT).term
     assert terms.get_nowait() is True, "it resigns only when the function has returned"
-    assert not candidate.leads and election.leader() is None
+    assert not candidate.leads and not candidate.active and election.leader() is None
 
 
 def test_a_candidate_is_stopped_without_waiting(other):

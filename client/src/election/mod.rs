@@ -3,6 +3,7 @@
 
 mod lead;
 pub(crate) mod observe;
+pub(crate) mod retry;
 
 use std::ops::Deref;
 use std::time::Duration;
@@ -41,6 +42,7 @@ pub struct Election {
     client: Client,
     name: Bytes,
     session_source: SessionSource,
+    retry_refusals: bool,
 }
 
 debug_fields!(Election, |it| name: it.name);
@@ -53,6 +55,7 @@ impl Client {
             client: self.until_sessions_end(),
             name: name.into(),
             session_source: SessionSource::default(),
+            retry_refusals: false,
         }
     }
 }
@@ -71,6 +74,16 @@ impl Election {
     pub fn with_session(self, session: &Session) -> Election {
         Election {
             session_source: SessionSource::Own(Box::new(session.clone())),
+            ..self
+        }
+    }
+
+    /// The same election, whose [`Election::lead`] keeps campaigning after a refusal that an
+    /// operator can repair, such as a missing permission or a wrong password. By default it returns
+    /// that error.
+    pub fn with_retry_refusals(self, retry_refusals: bool) -> Election {
+        Election {
+            retry_refusals,
             ..self
         }
     }

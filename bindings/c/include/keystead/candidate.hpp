@@ -1,6 +1,7 @@
 // Candidates that run a function while they lead, and then campaign again.
 #pragma once
 
+#include <keystead/failure.hpp>
 #include <keystead/leadership.hpp>
 #include <keystead/thread.hpp>
 
@@ -74,7 +75,7 @@ private:
 /// The work of a leader.
 using LeaderWork = std::function<void(const Leadership&, const StopSignal&)>;
 
-/// A callback for errors of the campaign, the leadership or the leader's function. It must not throw.
+/// A callback for errors of the campaign, the leadership or the leader's function. Its own exception is logged.
 using CandidateErrorHandler = std::function<void(const std::exception&)>;
 
 namespace detail {
@@ -90,28 +91,34 @@ public:
     LeaderWork work;
     CandidateErrorHandler on_error;
     bool has_own_session = false;
+    bool retry_refusals = true;
 
     void run(Candidacy& shared) const {
-        // Keeps a leader whose work returns at once from flooding the cluster.
-        constexpr std::chrono::seconds PAUSE(1);
-        while (attempt(shared) && !shared.wait([&] { return shared.closed; }, PAUSE)) {
+        const Finally ending([&] { shared.change([&] { shared.active = false; }); });
+        while (const auto pause = attempt(shared)) {
+            if (shared.wait([&] { return shared.closed; }, pause)) return;
         }
-        shared.change([&] { shared.active = false; });
     }
 
 private:
-    /// Campaigns and leads once. Returns false if no later attempt can succeed.
-    bool attempt(Candidacy& shared) const {
+    /// Campaigns and leads once. Returns the pause before the next attempt, or nothing to give up.
+    std::optional<std::chrono::milliseconds> attempt(Candidacy& shared) const {
         try {
-            if (is_elected(shared)) lead(shared);
-            return true;
+            const auto loss = is_elected(shared) ? lead(shared) : std::nullopt;
+            if (loss) report(shared, *loss, *loss);
+            return pause_after(nullptr);
         } catch (const Error& error) {
-            shared.change([&] { shared.error = error; });
-            const ErrorKind kind = error.kind();
-            if (kind != ErrorKind::Closed) on_error(error);
-            return kind != ErrorKind::Closed && kind != ErrorKind::InvalidArgument &&
-                   !(kind == ErrorKind::LeaseNotFound && has_own_session);
+            report(shared, error, error);
+            ks_error failure{};
+            failure.kind = static_cast<std::int32_t>(error.kind());
+            failure.retryable = error.retryable();
+            return pause_after(&failure);
         }
+    }
+
+    std::optional<std::chrono::milliseconds> pause_after(const ks_error* failure) const {
+        const std::chrono::milliseconds pause(ks_campaign_pause_ms(failure, has_own_session, retry_refusals));
+        return pause.count() < 0 ? std::nullopt : std::optional(pause);
     }
 
     bool is_elected(Candidacy& shared) const {
@@ -131,21 +138,47 @@ private:
         return shared.leadership.has_value();
     }
 
-    void lead(Candidacy& shared) const {
+    /// Runs the work and resigns. Returns the loss of the leadership, if there was one.
+    std::optional<Error> lead(Candidacy& shared) const {
         const auto on_loss = [&](const auto&) { shared.change([&] { shared.lost = true; }); };
-        const StopSignal stop(shared);
         std::optional<Running> watching;
+        const Finally resigning([&] {
+            if (watching) watching->cancel();
+            // Its destructor resigns, which must not wait under the mutex.
+            std::optional<Leadership> ended;
+            shared.change([&] { ended.swap(shared.leadership); });
+        });
+        watching = shared.leadership->async().lost().then_nonblocking(on_loss, on_loss);
+        run_work(shared);
+        return error_of(ks_guard_check, shared.leadership->handle());
+    }
+
+    /// Reports an exception of the work, unless the leadership is lost, which explains it.
+    void run_work(Candidacy& shared) const {
+        const auto failed = [&](const Error& error, const std::exception& thrown) {
+            if (shared.leadership->held()) report(shared, error, thrown);
+        };
+        const auto wrapped = [](const std::string& message) {
+            return local_error(ErrorKind::Internal, 2, "the leader's function threw an exception: " + message);
+        };
         try {
-            watching = shared.leadership->async().lost().then_nonblocking(on_loss, on_loss);
+            const StopSignal stop(shared);
             if (!stop.requested()) work(*shared.leadership, stop);
-        } catch (const std::exception& error) {
-            // The resignation reports a loss.
-            if (shared.leadership->held()) on_error(error);
+        } catch (const Error& error) {
+            failed(error, error);
+        } catch (const std::exception& thrown) {
+            failed(wrapped(thrown.what()), thrown);
+        } catch (...) {
+            const Error error = wrapped(caught_message());
+            failed(error, error);
         }
-        if (watching) watching->cancel();
-        std::optional<Leadership> ended;
-        shared.change([&] { ended.swap(shared.leadership); });
-        ended->check();
+    }
+
+    /// Makes `error` the candidate's, and passes `thrown` to its handler.
+    void report(Candidacy& shared, const Error& error, const std::exception& thrown) const {
+        shared.change([&] { shared.error = error; });
+        const bool is_client_closed = error.kind() == ErrorKind::Closed && !shared.leadership;
+        if (!is_client_closed) logging_exception("a candidate", [&] { on_error(thrown); });
     }
 };
 
@@ -176,7 +209,8 @@ public:
         return !is_forked() && read([this] { return shared_->active; });
     }
 
-    /// Why the last campaign or term failed. Nothing if none has failed since this candidate was last elected.
+    /// Why the last campaign or term failed. Nothing if none has failed since this candidate was last elected. An
+    /// exception of the leader's function that is no `Error` has the kind `Internal`.
     std::optional<Error> error() const {
         return is_forked() ? std::nullopt : read([this] { return shared_->error; });
     }

@@ -66,15 +66,24 @@ public:
     ///
     /// `work` must return soon after its `StopSignal` is set. When it returns or throws, the candidate resigns and
     /// campaigns again a second later. It also outlasts outages and missing permissions. It ends if the client is
-    /// closed, an argument is invalid, or the session in `options` is lost. Each failure goes to `on_error`, by default
-    /// to stderr.
+    /// closed, an argument is invalid or too large, or the session in `options` is lost. Each failure goes to
+    /// `on_error`, by default to stderr. The manual's page on locks has the rules that all languages share.
     Candidate lead(std::string_view value, LeaderWork work, const LockOptions& options = {},
                    CandidateErrorHandler on_error = detail::print_candidate_error) const {
         auto campaign = [client = client_, name = name_, own = std::string(value), raw = options.raw()] {
             return Async::run(ks_campaign(client, detail::bytes(name), detail::bytes(own), &raw),
                               detail::object<Leadership>);
         };
-        return Candidate({std::move(campaign), std::move(work), std::move(on_error), options.session != nullptr});
+        const bool has_own_session = options.session != nullptr;
+        return Candidate({std::move(campaign), std::move(work), std::move(on_error), has_own_session, retry_refusals_});
+    }
+
+    /// The same election, whose `lead` does or does not keep campaigning after a refusal that an operator can repair,
+    /// such as a missing permission or a wrong password. By default it does.
+    [[nodiscard]] BasicElection with_retry_refusals(bool retry_refusals) const {
+        BasicElection changed = *this;
+        changed.retry_refusals_ = retry_refusals;
+        return changed;
     }
 
     /// Reads who leads: the leader's key with its value.
@@ -90,6 +99,7 @@ public:
 private:
     detail::SharedClient client_;
     std::string name_;
+    bool retry_refusals_ = true;
 };
 
 }  // namespace keystead

@@ -10,31 +10,36 @@ from typing import Any, Self
 
 from . import _background, _log, _native
 from ._acquirer import await_guard
-from ._errors import Closed, DeadlineExceeded, Forked, KeysteadError, LockLost, Unavailable
+from ._errors import Closed, DeadlineExceeded, Forked, KeysteadError, LockLost, Unavailable, kind_number
+from ._event_loop import is_own_cancellation
 from ._interruptible import Interruptible
 from ._modes import Blocking, OnLoop, awaited
 
 _NAME = "keystead-candidate"
-# Between two campaigns, so that a function that returns at once does not keep the cluster busy.
-_MIN_PAUSE_SECS = 1.0
-# The pause doubles up to this while campaigns fail.
-_MAX_PAUSE_SECS = 16.0
 
 
 class CandidateMethods:
-    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
-    program keeps no reference to it. As a context manager it is closed at the end of the block.
+    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed or it gives up,
+    also if the program keeps no reference to it. As a context manager it is closed at the end of the block.
     """
 
     def __init__(
-        self, client: Any, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str
+        self,
+        client: Any,
+        request: Callable[[], Any],
+        elected: Callable[[Any], Any],
+        pause_after: Callable[[tuple[int, bool] | None], float | None],
+        function: Any,
+        what: str,
     ) -> None:
-        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
+        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership.
+        `pause_after` is the native decision whether and when to campaign again.
+        """
         self._client = client
-        self._request, self._elected, self._function, self._what = request, elected, function, what
+        self._request, self._elected, self._pause_after = request, elected, pause_after
+        self._function, self._what = function, what
         self._leadership = None
         self._error: KeysteadError | None = None
-        self._pause_secs = _MIN_PAUSE_SECS
         self._start()
 
     @property
@@ -43,48 +48,70 @@ class CandidateMethods:
         return (leadership := self._leadership) is not None and leadership.held
 
     @property
+    def active(self) -> bool:
+        """Whether it still leads or campaigns. False after it or its client was closed, and after it has given up
+        because of its `error`. Sends no request.
+        """
+        return self._is_running()
+
+    @property
     def error(self) -> KeysteadError | None:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
         candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
         """
         return self._error
 
+    def _campaign_failed(self, error: KeysteadError) -> float | None:
+        """Reports why a campaign has failed. Returns the seconds until the next one, or None to give up."""
+        pause_secs = self._pause_after((kind_number(error), error.retryable))
+        if self._is_closing(error):
+            return pause_secs
+        if pause_secs is None:
+            _log.failure(f"cannot campaign for {self._what}; giving up", error)
+            self._error = error
+        else:
+            self._report(error)
+        return pause_secs
+
     @contextlib.contextmanager
-    def _round(self) -> Iterator[None]:
-        """Logs why a campaign or a term has failed. The candidate continues, unless its client was closed."""
+    def _reporting_loss(self) -> Iterator[None]:
+        """Surrounds the leadership's own block, whose end raises a loss or the failure of the resignation."""
         try:
             yield
-        except (Closed, Forked):
-            raise
         except KeysteadError as error:
-            if self._client.closed:
-                # Closing the client has revoked this leadership's lease. The next campaign raises `Closed`.
-                return
-            if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or type(error) is type(self._error):
-                _log.logger.warning("campaigning again for %s: %s", self._what, error)
-            else:
-                # An operator must act, so this is also shown if the application has not set up logging.
-                _log.failure(f"cannot campaign for {self._what}; retrying", error)
-            self._error = error
-            self._pause_secs = min(2 * self._pause_secs, _MAX_PAUSE_SECS)
+            if not self._is_closing(error):
+                self._report(error)
+
+    def _is_closing(self, error: KeysteadError) -> bool:
+        # Closing the client also revokes the candidate's lease, which is no failure.
+        return isinstance(error, Closed | Forked) or self._client.closed
+
+    def _report(self, error: KeysteadError) -> None:
+        if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or type(error) is type(self._error):
+            _log.logger.warning("campaigning again for %s: %s", self._what, error)
+        else:
+            # An operator must act, so this is also shown if the application has not set up logging.
+            _log.failure(f"cannot campaign for {self._what}; retrying", error)
+        self._error = error
 
     @contextlib.contextmanager
     def _term(self, leadership: Any) -> Iterator[None]:
         """Surrounds the function. The end of the leadership's own block reports a loss."""
-        self._leadership, self._error, self._pause_secs = leadership, None, _MIN_PAUSE_SECS
+        self._leadership, self._error = leadership, None
         try:
             with _background.logging_failure(f"the function for {self._what} raised an exception; resigning"):
                 try:
                     yield
-                except Exception as error:
+                except BaseException as error:
                     if leadership.held or not isinstance(error, LockLost):
-                        self._error = _as_keystead_error(error)
+                        if not is_own_cancellation(error):
+                            self._error = _as_keystead_error(error)
                         raise
         finally:
             self._leadership = None
 
 
-def _as_keystead_error(error: Exception) -> KeysteadError:
+def _as_keystead_error(error: BaseException) -> KeysteadError:
     if isinstance(error, KeysteadError):
         return error
     wrapped = KeysteadError(f"the leader's function raised {error!r}")
@@ -128,11 +155,23 @@ class Candidate(CandidateMethods, Blocking):
         if self._forks == _native.forks() and self._thread is not threading.current_thread():
             self._thread.join()
 
+    def _is_running(self) -> bool:
+        return self._forks == _native.forks() and self._thread.is_alive()
+
     def _campaign(self) -> None:
         while not self._closed.is_set() and self._forks == _native.forks():
-            with self._round(), self._elected(self._calls.wait(self._request())) as leadership:
-                self._lead(leadership)
-            self._closed.wait(self._pause_secs)
+            if (pause_secs := self._attempt()) is None:
+                return
+            self._closed.wait(pause_secs)
+
+    def _attempt(self) -> float | None:
+        try:
+            leadership = self._elected(self._calls.wait(self._request()))
+        except KeysteadError as error:
+            return self._campaign_failed(error)
+        with self._reporting_loss(), leadership:
+            self._lead(leadership)
+        return self._pause_after(None)
 
     def _lead(self, leadership: Any) -> None:
         # `stop` writes `_closed` and then reads `_stop`, so one of the two threads sees what the other wrote.
@@ -173,19 +212,30 @@ class AsyncCandidate(CandidateMethods, OnLoop):
         if self._task is not asyncio.current_task():
             await asyncio.wait([self._task])
 
+    def _is_running(self) -> bool:
+        return not self._task.done()
+
     @awaited
     async def _campaign(self) -> None:
         import asyncio
 
-        while True:
-            with self._round():
-                async with await await_guard(self._request(), self._elected) as leadership:
-                    with self._term(leadership):
-                        await self._function(leadership)
+        while (pause_secs := await self._attempt()) is not None:
             # The function may have caught its cancellation.
             if self._task.cancelling():
                 return
-            await asyncio.sleep(self._pause_secs)
+            await asyncio.sleep(pause_secs)
+
+    @awaited
+    async def _attempt(self) -> float | None:
+        try:
+            leadership = await await_guard(self._request(), self._elected)
+        except KeysteadError as error:
+            return self._campaign_failed(error)
+        with self._reporting_loss():
+            async with leadership:
+                with self._term(leadership):
+                    await self._function(leadership)
+        return self._pause_after(None)
 
     async def __aenter__(self) -> Self:
         return self

@@ -13,16 +13,29 @@ class _StopSignal:
     def wait(self, timeout: float | None = None) -> bool: ...
 
 class Candidate:
-    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
-    program keeps no reference to it. As a context manager it is closed at the end of the block.
+    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed or it gives up,
+    also if the program keeps no reference to it. As a context manager it is closed at the end of the block.
     """
     def __init__(
-        self, client: Any, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str
+        self,
+        client: Any,
+        request: Callable[[], Any],
+        elected: Callable[[Any], Any],
+        pause_after: Callable[[tuple[int, bool] | None], float | None],
+        function: Any,
+        what: str,
     ) -> None:
-        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
+        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership.
+        `pause_after` is the native decision whether and when to campaign again.
+        """
     @property
     def leads(self) -> bool:
         """Whether this candidate leads now, according to the local clock. Sends no request."""
+    @property
+    def active(self) -> bool:
+        """Whether it still leads or campaigns. False after it or its client was closed, and after it has given up
+        because of its `error`. Sends no request.
+        """
     @property
     def error(self) -> KeysteadError | None:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
@@ -38,16 +51,29 @@ class Candidate:
     ) -> None: ...
 
 class AsyncCandidate:
-    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
-    program keeps no reference to it. As a context manager it is closed at the end of the block.
+    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed or it gives up,
+    also if the program keeps no reference to it. As a context manager it is closed at the end of the block.
     """
     def __init__(
-        self, client: Any, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str
+        self,
+        client: Any,
+        request: Callable[[], Any],
+        elected: Callable[[Any], Any],
+        pause_after: Callable[[tuple[int, bool] | None], float | None],
+        function: Any,
+        what: str,
     ) -> None:
-        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
+        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership.
+        `pause_after` is the native decision whether and when to campaign again.
+        """
     @property
     def leads(self) -> bool:
         """Whether this candidate leads now, according to the local clock. Sends no request."""
+    @property
+    def active(self) -> bool:
+        """Whether it still leads or campaigns. False after it or its client was closed, and after it has given up
+        because of its `error`. Sends no request.
+        """
     @property
     def error(self) -> KeysteadError | None:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this

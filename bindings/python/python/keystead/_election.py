@@ -92,12 +92,17 @@ class ElectionMethods(Acquirer, PickledAsCall):
         """
         return self._Observer(self._native.observe())
 
-    def _candidate(self, kind: Any, value: Data, function: Any) -> Any:
+    def _candidate(self, kind: Any, value: Data, function: Any, retry_refusals: bool) -> Any:
         request = functools.partial(self._native.campaign, value, None)
         # Checks the value while the caller can get the error. A call that is not run sends nothing.
         request()
         return kind(
-            self._client, request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand)
+            self._client,
+            request,
+            lambda native: self._Guard(native, self._demand, Site()),
+            functools.partial(self._native.pause_after, retry_refusals=bool(retry_refusals)),
+            function,
+            str(self._demand),
         )
 
 
@@ -176,13 +181,16 @@ class Election(ElectionMethods, BlockingAcquirer, Blocking):
     _Guard = Leadership
     _Observer = LeaderObserver
 
-    def lead(self, value: Data, function: Callable[[Leadership, threading.Event], object]) -> Candidate:
+    def lead(
+        self, value: Data, function: Callable[[Leadership, threading.Event], object], *, retry_refusals: bool = True
+    ) -> Candidate:
         """Campaigns with `value` on a thread of its own, and calls `function(leadership, stop)` there whenever it is
         elected. Returns the candidate at once.
 
         The function must return soon after `stop` is set: the leadership is lost, or the candidate is being closed.
         When it returns or raises an exception, which is logged, the candidate resigns and campaigns again. It also
-        outlasts outages and missing permissions, unless the election was given a `session`: see `Candidate.error`.
+        outlasts outages and, with `retry_refusals`, what an operator can repair, such as a missing permission. It gives
+        up if `value` is too large or the election's own `session` has ended: see `Candidate.error`.
 
         >>> def plan(leadership, stop):
         ...     while not stop.wait(10):
@@ -191,7 +199,7 @@ class Election(ElectionMethods, BlockingAcquirer, Blocking):
         ...     print("the application's other work")
         """
         _background.check_callback(function, may_be_async=False)
-        return self._candidate(Candidate, value, function)
+        return self._candidate(Candidate, value, function, retry_refusals)
 
 
 class AsyncElection(ElectionMethods, AsyncAcquirer, OnLoop):
@@ -199,13 +207,16 @@ class AsyncElection(ElectionMethods, AsyncAcquirer, OnLoop):
     _Guard = AsyncLeadership
     _Observer = AsyncLeaderObserver
 
-    def lead(self, value: Data, function: Callable[[AsyncLeadership], Awaitable[object]]) -> AsyncCandidate:
+    def lead(
+        self, value: Data, function: Callable[[AsyncLeadership], Awaitable[object]], *, retry_refusals: bool = True
+    ) -> AsyncCandidate:
         """Campaigns with `value` in a task of its own, and awaits `function(leadership)` there whenever it is elected.
         Returns the candidate at once.
 
         The function is cancelled when the leadership is lost or the candidate is closed. When it returns or raises an
-        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages and missing
-        permissions, unless the election was given a `session`: see `AsyncCandidate.error`.
+        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages and, with
+        `retry_refusals`, what an operator can repair, such as a missing permission. It gives up if `value` is too large
+        or the election's own `session` has ended: see `AsyncCandidate.error`.
 
         >>> async def plan(leadership):
         ...     await leadership.put("plan", "written by the leader")
@@ -214,4 +225,4 @@ class AsyncElection(ElectionMethods, AsyncAcquirer, OnLoop):
         ...     print("the application's other work")
         """
         _background.check_callback(function, may_be_async=True)
-        return self._candidate(AsyncCandidate, value, function)
+        return self._candidate(AsyncCandidate, value, function, retry_refusals)

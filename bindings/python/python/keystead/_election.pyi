@@ -97,13 +97,16 @@ class Election:
         """Observes the election: iterating returns the current leader, then every change. The observer is a context
         manager.
         """
-    def lead(self, value: Data, function: Callable[[Leadership, threading.Event], object]) -> Candidate:
+    def lead(
+        self, value: Data, function: Callable[[Leadership, threading.Event], object], *, retry_refusals: bool = True
+    ) -> Candidate:
         """Campaigns with `value` on a thread of its own, and calls `function(leadership, stop)` there whenever it is
         elected. Returns the candidate at once.
 
         The function must return soon after `stop` is set: the leadership is lost, or the candidate is being closed.
         When it returns or raises an exception, which is logged, the candidate resigns and campaigns again. It also
-        outlasts outages and missing permissions, unless the election was given a `session`: see `Candidate.error`.
+        outlasts outages and, with `retry_refusals`, what an operator can repair, such as a missing permission. It gives
+        up if `value` is too large or the election's own `session` has ended: see `Candidate.error`.
 
         >>> def plan(leadership, stop):
         ...     while not stop.wait(10):
@@ -130,13 +133,16 @@ class AsyncElection:
         """Observes the election: iterating returns the current leader, then every change. The observer is a context
         manager.
         """
-    def lead(self, value: Data, function: Callable[[AsyncLeadership], Awaitable[object]]) -> AsyncCandidate:
+    def lead(
+        self, value: Data, function: Callable[[AsyncLeadership], Awaitable[object]], *, retry_refusals: bool = True
+    ) -> AsyncCandidate:
         """Campaigns with `value` in a task of its own, and awaits `function(leadership)` there whenever it is elected.
         Returns the candidate at once.
 
         The function is cancelled when the leadership is lost or the candidate is closed. When it returns or raises an
-        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages and missing
-        permissions, unless the election was given a `session`: see `AsyncCandidate.error`.
+        exception, which is logged, the candidate resigns and campaigns again. It also outlasts outages and, with
+        `retry_refusals`, what an operator can repair, such as a missing permission. It gives up if `value` is too large
+        or the election's own `session` has ended: see `AsyncCandidate.error`.
 
         >>> async def plan(leadership):
         ...     await leadership.put("plan", "written by the leader")

@@ -183,6 +183,11 @@ _KINDS: dict[int, type[KeysteadError]] = {
 }
 
 
+def kind_number(error: KeysteadError) -> int:
+    """The facade's number for an exception of `from_native`."""
+    return next((number for number, kind in _KINDS.items() if type(error) is kind), 0)
+
+
 def from_native(
     kind: int, message: str, code: int, outcome: str, retryable: bool, endpoint: str, current: Any
 ) -> KeysteadError:

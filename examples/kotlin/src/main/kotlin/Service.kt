@@ -28,7 +28,7 @@ object Service {
         val workers = client.config("config/report/workers", default = 1) { it.toString().trim().toInt() }
         val peers = client.resolve("services/report")
         client.register("services/report", Endpoint(address)).use {
-            client.election("elections/report").keepLeading(address) { leadership ->
+            client.election("elections/report").withRetryRefusals(true).keepLeading(address) { leadership ->
                 log.log(System.Logger.Level.INFO, "$address leads")
                 while (true) {
                     val instances = peers.endpoints.first().size

@@ -1,36 +1,58 @@
 package io.keystead
 
 import io.keystead.internal.Log
+import io.keystead.internal.Request
+import io.keystead.internal.now
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.ensureActive
-import kotlin.time.Duration.Companion.seconds
+import kotlin.time.Duration
 
 /** The loop of [Election.keepLeading]. */
-internal class Campaigns(private val client: Client, private val election: Election, private val owner: Owner) {
+internal class Campaigns(
+    private val client: Client,
+    private val election: Election,
+    private val owner: Owner,
+    private val retryRefusals: Boolean,
+) {
     suspend fun run(value: String, body: suspend CoroutineScope.(Leadership) -> Unit): Nothing {
-        while (true) {
-            campaign(value)?.let { lead(it, body) }
-            delay(PAUSE)
-        }
+        while (true) delay(attempt(value, body))
     }
 
-    /** Null after a failure that may pass. */
-    private suspend fun campaign(value: String): Leadership? = try {
-        election.campaign(value)
-    } catch (failure: KeysteadException) {
-        checkOpen()
-        val passes = if (failure.kind == ErrorKind.LEASE_NOT_FOUND) owner.replacesLostSession else failure.kind in PASSING
-        if (!passes) throw failure
-        Log.warn("The campaign for \"${election.name}\" failed, and begins again: ${failure.message}")
-        null
+    /** Campaigns and leads once. Returns the pause before the next attempt, or throws to give up. */
+    private suspend fun attempt(value: String, body: suspend CoroutineScope.(Leadership) -> Unit): Duration {
+        val leadership = try {
+            election.campaign(value)
+        } catch (failure: KeysteadException) {
+            return campaignFailed(failure)
+        }
+        lead(leadership, body)
+        return checkNotNull(pauseAfter(null)) { "a candidate never gives up after a term" }
     }
+
+    private fun campaignFailed(failure: KeysteadException): Duration {
+        checkOpen()
+        // A closed session is reported like any other that has ended, because only the end of the client goes unlogged.
+        val cause = if (failure.kind == ErrorKind.CLOSED && owner.hasClosedSession) sessionClosed() else failure
+        val pause = pauseAfter(cause) ?: throw cause
+        Log.warn("The campaign for \"${election.name}\" failed, and begins again: ${cause.message}")
+        return pause
+    }
+
+    private fun sessionClosed() = KeysteadException(ErrorKind.LEASE_NOT_FOUND, "the session was closed", code = 5)
+
+    /** The native client decides. Null means to give up. */
+    private fun pauseAfter(failure: KeysteadException?): Duration? = Request("Election.pauseAfter")
+        .flag(owner.hasOwnSession)
+        .flag(retryRefusals)
+        .optional(failure) { long(it.kind.number).flag(it.retryable) }
+        .now { optional { duration() } }
 
     private suspend fun lead(leadership: Leadership, body: suspend CoroutineScope.(Leadership) -> Unit) {
         try {
             holding(leadership, body = body)
-        } catch (failure: Exception) {
+        } catch (failure: Throwable) {
             currentCoroutineContext().ensureActive()
             checkOpen()
             if (failure is LockLostException) {
@@ -44,23 +66,5 @@ internal class Campaigns(private val client: Client, private val election: Elect
     /** Closing the client ends its sessions, which must not be reported as a loss. */
     private fun checkOpen() {
         if (client.closed) throw KeysteadException.closed("client")
-    }
-
-    private companion object {
-        /** Keeps a leader whose work ends at once from flooding the cluster and the log. */
-        val PAUSE = 1.seconds
-
-        /** Failures of a campaign that pass without a change to the application or its permissions. */
-        val PASSING = setOf(
-            ErrorKind.UNAVAILABLE,
-            ErrorKind.DEADLINE_EXCEEDED,
-            ErrorKind.CANCELLED,
-            ErrorKind.NOT_LEADER,
-            ErrorKind.NO_SPACE,
-            ErrorKind.TOO_MANY_REQUESTS,
-            ErrorKind.COMPACTED,
-            ErrorKind.FUTURE_REVISION,
-            ErrorKind.LOCK_LOST,
-        )
     }
 }

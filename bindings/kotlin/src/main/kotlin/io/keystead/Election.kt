@@ -13,7 +13,18 @@ import kotlinx.coroutines.flow.flow
 import kotlin.time.Duration
 
 /** An election by name. Go's `concurrency.Election` uses the same elections. */
-public class Election internal constructor(private val client: Client, public val name: String, private val owner: Owner) {
+public class Election internal constructor(
+    private val client: Client,
+    public val name: String,
+    private val owner: Owner,
+    private val retryRefusals: Boolean = false,
+) {
+    /**
+     * The same election, whose [keepLeading] keeps campaigning after a refusal that an operator can repair, such as a missing permission or
+     * a wrong password. By default it throws that error.
+     */
+    public fun withRetryRefusals(retryRefusals: Boolean): Election = Election(client, name, owner, retryRefusals)
+
     /**
      * Campaigns and waits until this candidate is elected. A cancelled coroutine withdraws the candidate.
      *
@@ -33,13 +44,13 @@ public class Election internal constructor(private val client: Client, public va
      * Runs [body] whenever this candidate leads, until the coroutine is cancelled.
      *
      * A lost leadership cancels [body]. When [body] has ended in any way, the candidate resigns, waits a second and campaigns again.
-     * Exceptions of [body], losses and outages are logged.
+     * Exceptions of [body], losses and outages are logged. The manual's page on locks has the rules that all languages share.
      *
      * @throws KeysteadException if another campaign cannot succeed: the client is closed, the election's own session has ended, or the
-     * server refuses the user or the arguments
+     * server refuses the arguments. Without [withRetryRefusals], also if the server refuses the user.
      */
     public suspend fun keepLeading(value: String, body: suspend CoroutineScope.(Leadership) -> Unit): Nothing =
-        Campaigns(client, this, owner).run(value, body)
+        Campaigns(client, this, owner, retryRefusals).run(value, body)
 
     /** The current leader's key, with the value that it proclaimed last. Null if there is no leader. */
     public suspend fun leader(): KeyValue? = request("Election.leader").await { optional { KeyValue.read(this) } }

@@ -13,7 +13,7 @@ public enum class Outcome {
 }
 
 /** What went wrong, which tells the caller what to do next. */
-public enum class ErrorKind(private val number: Long) {
+public enum class ErrorKind(internal val number: Long) {
     /** No member could be reached, or the member could not serve the call. */
     UNAVAILABLE(1),
 

@@ -78,6 +78,8 @@ public class Session internal constructor(reply: Reply) : AutoCloseable {
     /** How long the session stays valid if no further renewal succeeds. */
     public val remaining: Duration get() = request("Session.remaining").now { duration() }
 
+    internal val isClosed: Boolean get() = handle.isClosed
+
     init {
         // The running call refers to this object, which therefore needs no other reference.
         handle.follow(::next)
@@ -129,8 +131,9 @@ public class Session internal constructor(reply: Reply) : AutoCloseable {
 
 /** The owner of a lock: a session, or the client's shared session with a TTL. */
 internal class Owner(private val session: Session?, private val ttl: Duration?) {
-    /** The client opens a new shared session after a loss. */
-    val replacesLostSession: Boolean get() = session == null
+    val hasOwnSession: Boolean get() = session != null
+
+    val hasClosedSession: Boolean get() = session?.isClosed == true
 
     fun write(request: Request) = request.optional(session) { long(it.handle()) }.limit(ttl)
 }

@@ -11,6 +11,7 @@ import io.keystead.blocking.Client;
 import io.keystead.blocking.Leadership;
 import io.keystead.junit.KeysteadExtension;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -88,6 +89,30 @@ class CandidacyTest {
             server.start();
             assertEquals("a leads", events.take());
         }
+    }
+
+    @Test
+    void only_a_candidate_that_retries_refusals_outlasts_a_wrong_password() throws Exception {
+        try (var server = new Server().start(); var operator = asRoot(server, "old"); var early = asRoot(server, "new")) {
+            var auth = operator.async().getAuth();
+            auth.addUser("root", "old").get();
+            auth.addRole("root").get();
+            auth.grantRole("root", "root").get();
+            auth.enable().get();
+            try (var patient = early.election("e").withRetryRefusals(true).keepLeading("a", untilInterrupted("a"));
+                    var impatient = early.election("e").keepLeading("b", untilInterrupted("b"))) {
+                while (impatient.getActive()) Thread.sleep(10);
+                auth.changePassword("root", "new").get();
+                assertEquals("a leads", events.take());
+            }
+        }
+    }
+
+    private static Client asRoot(Server server, String password) {
+        return new Client(List.of(server.getEndpoint()), options -> {
+            options.setUser("root");
+            options.setPassword(password);
+        });
     }
 
     @Test

@@ -11,6 +11,12 @@ public class Election internal constructor(private val election: io.keystead.Ele
     public val name: String get() = election.name
 
     /**
+     * The same election, whose [keepLeading] keeps campaigning after a refusal that an operator can repair, such as a missing permission or
+     * a wrong password. By default it gives up.
+     */
+    public fun withRetryRefusals(retryRefusals: Boolean): Election = Election(election.withRetryRefusals(retryRefusals))
+
+    /**
      * Campaigns and waits until this candidate is elected. An interrupt withdraws the candidate.
      *
      * @param value what observers see, such as the candidate's address
