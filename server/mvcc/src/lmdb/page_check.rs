@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use super::page::{Node, Page, Pages, Tree, free_pages, malformed, number};
+use super::page::{Node, Page, Pages, TREE_NODE, Tree, free_pages, malformed, number};
 use super::roots::{MetaPage, Roots};
 use crate::StorageError;
 
@@ -217,8 +217,11 @@ impl<'f> PageCheck<'f> {
     }
 
     fn read(&self, number: u64, height: u64) -> Result<Page, StorageError> {
-        match number <= self.meta_page.last_page {
-            true => self.pages.read(number, height),
+        let page = self.pages.read(number, height)?;
+        // Only the catalog describes trees.
+        let has_tree = height == 1 && page.nodes().any(|node| node.flags() == TREE_NODE);
+        match number <= self.meta_page.last_page && !has_tree {
+            true => Ok(page),
             false => Err(malformed(number)),
         }
     }
