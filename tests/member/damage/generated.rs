@@ -209,7 +209,6 @@ impl Trial {
                 0 => drop(grant(lease, 3600).send(channel.clone()).await),
                 1 if self.random.one_in(3) => {
                     drop(LeaseRevokeRequest { id: lease }.send(channel.clone()).await);
-                    let name = name.into();
                     drop(AuthUserDeleteRequest { name }.send(channel.clone()).await);
                 }
                 1 => drop(add_user(channel.clone(), name).await),
@@ -391,24 +390,22 @@ fn value(random: &mut Random) -> String {
 /// Adds a user with a role of the same name. Either may exist already.
 async fn add_user(channel: Channel, name: String) -> Result<(), Status> {
     let user = AuthUserAddRequest {
-        name: name.clone().into(),
+        name: name.clone(),
         options: Some(UserAddOptions { no_password: true }),
         ..AuthUserAddRequest::default()
     };
     user.send(channel.clone()).await?;
-    let role = AuthRoleAddRequest {
-        name: name.clone().into(),
-    };
+    let role = AuthRoleAddRequest { name: name.clone() };
     drop(role.send(channel.clone()).await);
     let permission = AuthRoleGrantPermissionRequest {
-        name: name.clone().into(),
+        name: name.clone(),
         perm: Some(Permission {
             key: name.clone().into(),
             ..Permission::default()
         }),
     };
     permission.send(channel.clone()).await?;
-    let (user, role) = (name.clone().into(), name.into());
+    let (user, role) = (name.clone(), name);
     AuthUserGrantRoleRequest { user, role }
         .send(channel)
         .await

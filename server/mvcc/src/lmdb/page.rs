@@ -167,7 +167,7 @@ impl Page {
     /// LMDB packs the nodes at the end of the page, without gaps.
     fn nodes_fit(&self) -> bool {
         let (slots_end, nodes_start) = (self.slots_end(), self.nodes_start());
-        if self.len() == 0 || slots_end % 2 != 0 || slots_end > nodes_start {
+        if self.len() == 0 || !slots_end.is_multiple_of(2) || slots_end > nodes_start {
             return false;
         }
         let sizes = (0..self.len()).map(|index| Some(self.parse(index)?.size_bytes()));
@@ -193,7 +193,8 @@ impl Page {
                 _ => return None,
             };
         }
-        let fits = offset >= self.nodes_start() && offset % 2 == 0 && key.len() <= MAX_KEY_BYTES;
+        let fits =
+            offset >= self.nodes_start() && offset.is_multiple_of(2) && key.len() <= MAX_KEY_BYTES;
         fits.then_some(node)
     }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use keystead_mvcc::{FlushError, OpenError, Opened, Options, Store, Writer};
 
 use super::program::{Entry, Step};
+use crate::harness::Edit;
 
 pub struct Member {
     pub dir: PathBuf,
@@ -83,10 +84,10 @@ fn apply(writer: &mut Writer, position: u64, entry: &Entry) {
     match entry {
         Entry::Txn(writes) => {
             let mut txn = writer.begin();
-            for (key, put) in writes {
-                match put {
-                    Some((value, lease)) => drop(txn.put(key, value, *lease)),
-                    None => drop(txn.delete_range(key, b"", &mut |_, _| {})),
+            for edit in writes {
+                match edit {
+                    Edit::Put(key, value, lease) => drop(txn.put(key, value, *lease)),
+                    Edit::Delete(key, end) => drop(txn.delete_range(key, end, &mut |_, _| {})),
                 }
             }
         }

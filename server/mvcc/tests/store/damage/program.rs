@@ -3,6 +3,8 @@
 use fastrand::Rng;
 use keystead_mvcc::{Options, Table};
 
+use crate::harness::Edit;
+
 /// The state machine keeps leases, users and roles in such tables.
 pub const TABLES: [Table; 3] = [Table(1), Table(5), Table(6)];
 
@@ -18,8 +20,7 @@ pub enum Step {
 
 #[derive(Clone)]
 pub enum Entry {
-    /// Writes of keys with their leases, or else deletions.
-    Txn(Vec<(Vec<u8>, Option<(Vec<u8>, i64)>)>),
+    Txn(Vec<Edit>),
     Set(Vec<(Table, Vec<u8>, Option<Vec<u8>>)>),
     /// Compacts all but this many revisions.
     Compact(i64),
@@ -75,9 +76,10 @@ impl Program {
     fn txn(&mut self) -> Entry {
         let writes = (0..self.random.usize(1..=self.txn_writes)).map(|_| {
             let key = format!("key{:02}", self.random.u32(..self.keys));
-            let is_put = self.random.u8(..5) > 0;
-            let put = is_put.then(|| (self.value(), self.random.i64(0..3)));
-            (key.into_bytes(), put)
+            match self.random.u8(..5) {
+                0 => Edit::Delete(key.into_bytes(), Vec::new()),
+                _ => Edit::Put(key.into_bytes(), self.value(), self.random.i64(0..3)),
+            }
         });
         Entry::Txn(writes.collect())
     }
