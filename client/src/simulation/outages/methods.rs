@@ -174,7 +174,7 @@ pub(super) const WITHOUT_DEADLINE: [&str; 3] = [
      ClaimedItem.held ClaimedItem.check Registration.key Registration.state Registration.failure
      Resolver.endpoints Resolver.pick Resolver.report_failure Resolver.close Resolver.error
      Cache.get Cache.range Cache.lag Cache.subscribe Cache.close Cache.error Cache.snapshot
-     Cache.keys Cache.values Cache.items CacheSubscription.cancel Candidate.error Candidate.leads
+     Cache.keys Cache.values Cache.items CacheSubscription.cancel Candidate.active Candidate.error Candidate.leads
      Candidate.stop LiveConfig.current LiveConfig.error LiveConfig.close",
 ];
 
