@@ -71,22 +71,14 @@ impl StopSignals {
         StopSignals::listen_to(STOP)
     }
 
-    /// Like [`StopSignals::listen`], but ignored signals stay ignored. A shell ignores SIGINT for a
-    /// script's background jobs, so that they survive Ctrl-C.
-    ///
-    /// # Errors
-    /// The signal handler could not be installed.
-    pub fn unless_ignored() -> io::Result<StopSignals> {
-        StopSignals::listen_to(STOP.into_iter().filter(|&it| !is_ignored(it)))
-    }
-
-    /// Like [`StopSignals::unless_ignored`], for a command that runs a program. It also prepares
-    /// [`die_of_unhandled_ctrl_c`](crate::die_of_unhandled_ctrl_c).
+    /// Like [`StopSignals::listen`], for a command that runs a program. Ignored signals stay ignored:
+    /// a shell ignores SIGINT for a script's background jobs, so that they survive Ctrl-C. It also
+    /// prepares [`die_of_unhandled_ctrl_c`](crate::die_of_unhandled_ctrl_c).
     ///
     /// # Errors
     /// The signal handler could not be installed.
     pub fn for_program() -> io::Result<StopSignals> {
-        let signals = StopSignals::unless_ignored()?;
+        let signals = StopSignals::listen_to(STOP.into_iter().filter(|&it| !is_ignored(it)))?;
         ctrl_c::record()?;
         Ok(signals)
     }

@@ -114,7 +114,8 @@ impl RegisterCommand {
         let client = context.client_for(self.program.first())?;
         let registrar = Registrar::new(client, register, check, notice);
         let mut signals = match self.program.is_empty() {
-            true => StopSignals::unless_ignored()?,
+            // Scripts withdraw the address of a background job with `kill -INT`.
+            true => StopSignals::listen()?,
             false => StopSignals::for_program()?,
         };
         if self.program.is_empty() && !is_ignored(Signal::HUP) {

@@ -55,7 +55,7 @@ async fn follow(
     drain: Duration,
     notify: fn(&str),
 ) -> Result<(), Error> {
-    let mut signals = StopSignals::unless_ignored()?;
+    let mut signals = StopSignals::listen()?;
     signals.include_hangup()?;
     let name = path.display().to_string();
     let mut source = ServicesFile::new(path, host);
