@@ -307,3 +307,31 @@ def test_a_native_thread_leaves_no_descriptor_of_its_hub(keystead_member: Any, p
     quiet = "import warnings; warnings.simplefilter('ignore')"
     parts = [PATCHES["gevent"], quiet, CONNECT, WAITING, textwrap.dedent(program)]
     run("\n".join(parts), keystead_member.endpoint, prefix)
+
+
+@pytest.mark.parametrize("patch", [PATCHES["gevent"], ""], ids=["gevent", "threads"])
+def test_a_closed_candidate_leaves_no_descriptor(patch: str, keystead_member: Any, prefix: str) -> None:
+    program = """
+        import gc, time
+
+        def descriptors():
+            return len(os.listdir("/proc/self/fd"))
+
+        def lead_and_close():
+            for _ in range(12):
+                client.election("leader").lead("me", lambda *_: None).close()
+                counts.append(descriptors())
+
+        gc.disable()
+        counts = []
+        if "gevent" in sys.modules:
+            green.get_hub().threadpool.apply(lead_and_close)
+        else:
+            lead_and_close()
+        deadline = time.monotonic() + 60
+        while descriptors() >= counts[1] + 5:
+            assert time.monotonic() < deadline, counts
+            time.sleep(0.01)
+    """
+    quiet = "import warnings; warnings.simplefilter('ignore')"
+    run("\n".join([patch, quiet, CONNECT, textwrap.dedent(program)]), keystead_member.endpoint, prefix)

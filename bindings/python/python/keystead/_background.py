@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 # An event loop keeps only weak references to its tasks.
 _tasks: set["asyncio.Task[None]"] = set()
 # What a forked child may believe to be running.
-_missed: dict[Callable[[], None], str] = {}
+_missed: dict[object, str] = {}
 
 
 def on_thread(
@@ -25,14 +25,16 @@ def on_thread(
 
     A child that is forked meanwhile warns that `missed` does not run there.
     """
+    # With `run` as its key, `run` would refer to itself, and keep `work` alive until a garbage collection.
+    key = object()
 
     def run() -> None:
         with logging_failure(f"the thread {name} has stopped"), contextlib.suppress(Closed, Forked):
             work()
-        _missed.pop(run, None)
+        _missed.pop(key, None)
 
     if missed is not None:
-        _missed[run] = missed
+        _missed[key] = missed
     return _threads.start_native(name, run) if native else _threads.start(name, run)
 
 

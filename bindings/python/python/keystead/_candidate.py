@@ -52,7 +52,7 @@ class CandidateMethods:
         """Whether it still leads or campaigns. False after it or its client was closed, and after it has given up
         because of its `error`. Sends no request.
         """
-        return self._is_running()
+        return not self._client.closed and self._is_running()
 
     @property
     def error(self) -> KeysteadError | None:

@@ -52,6 +52,9 @@ class Gevent:
         finally:
             _calls.pop(hub, None)
             hub.destroy()
+            # Its suspended greenlet would keep the frames of this thread alive.
+            if not hub.dead:
+                hub.throw()
 
     @staticmethod
     def spawn(work: Callable[[], None]) -> Any:
