@@ -75,7 +75,7 @@ struct LossCallback {
     Callback callback;
 
     void operator()(Loss cause) {
-        logging_exception("a session", [&] { callback(cause); });
+        logging_exception("a session", [&] { callback(std::move(cause)); });
     }
 
     /// The wait itself fails only when the client is closed.

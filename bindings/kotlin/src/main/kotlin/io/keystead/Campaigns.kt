@@ -53,6 +53,8 @@ internal class Campaigns(
         try {
             holding(leadership, body = body)
         } catch (failure: Throwable) {
+            // Another term would not help a JVM that has run out of memory.
+            if (failure is VirtualMachineError) throw failure
             currentCoroutineContext().ensureActive()
             checkOpen()
             if (failure is LockLostException) {
