@@ -7,7 +7,9 @@
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use super::page::{Node, Page, Pages, TREE_NODE, Tree, free_pages, malformed, number};
+use super::page::{
+    Node, PAGE_HEADER_BYTES, Page, Pages, TREE_NODE, Tree, free_pages, malformed, number,
+};
 use super::roots::{MetaPage, Roots};
 use crate::StorageError;
 
@@ -83,7 +85,7 @@ impl<'f> PageCheck<'f> {
                     return Ok(Some(node.key.to_vec()));
                 }
                 if node.overflow_page().is_some() {
-                    self.overflow(&node)?;
+                    self.large_value(tree, &node)?;
                     self.pages.value(&node)?;
                 }
             }
@@ -110,7 +112,7 @@ impl<'f> PageCheck<'f> {
             return Ok(());
         }
 
-        self.overflow(&node)?;
+        self.large_value(tree, &node)?;
         *self.freed_bytes.entry(leaf.number).or_default() += node.size_bytes();
         if self.may_be_underfull(&leaf) && self.surrounded.insert(leaf.number) {
             self.check_lenders(tree, leaf.clone(), Side::Before)?;
@@ -205,13 +207,40 @@ impl<'f> PageCheck<'f> {
         Ok(page)
     }
 
-    /// Checks the header of a node's overflow pages, by which LMDB frees them.
-    fn overflow(&self, node: &Node<'_>) -> Result<(), StorageError> {
+    /// Checks the number of a node's overflow pages. If it were too high, LMDB would free pages that are
+    /// in use. A value has spare pages only if it has replaced a longer one within a transaction.
+    /// That is rare, so the pages of the whole tree can then be counted.
+    fn large_value(&mut self, tree: Tree, node: &Node<'_>) -> Result<(), StorageError> {
         let Some(first) = node.overflow_page() else {
             return Ok(());
         };
-        match self.pages.overflow_end(first, node.value_bytes())? <= self.meta_page.last_page {
+        let needed_bytes = PAGE_HEADER_BYTES as u64 + node.value_bytes();
+        if self.overflow_pages(node)? == needed_bytes.div_ceil(self.pages.page_bytes) {
+            return Ok(());
+        }
+
+        let mut total = 0;
+        let mut next = Some(self.leaf(tree, |_| false)?);
+        while let Some(leaf) = next {
+            for node in leaf.page.nodes() {
+                total += self.overflow_pages(&node)?;
+            }
+            next = self.neighbour(tree, &leaf, Side::After)?;
+        }
+        match total == tree.overflow_pages {
             true => Ok(()),
+            false => Err(malformed(first)),
+        }
+    }
+
+    /// The number of a node's overflow pages, according to their header.
+    fn overflow_pages(&self, node: &Node<'_>) -> Result<u64, StorageError> {
+        let Some(first) = node.overflow_page() else {
+            return Ok(0);
+        };
+        let last = self.pages.overflow_end(first, node.value_bytes())?;
+        match last <= self.meta_page.last_page {
+            true => Ok(last + 1 - first),
             false => Err(malformed(first)),
         }
     }
@@ -262,7 +291,7 @@ impl<'f> PageCheck<'f> {
             if !is_possible || node.key.len() != 8 || number(node.key) <= txn_id {
                 return Err(malformed(page));
             }
-            self.overflow(&node)?;
+            self.overflow_pages(&node)?;
             txn_id = number(node.key);
         }
         Ok(txn_id)

@@ -1,6 +1,7 @@
 //! Damage to the data file that no checksum covers: lost pages and truncation.
 
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use bytes::Bytes;
@@ -174,4 +175,31 @@ fn a_scan_does_not_take_a_lost_page_for_its_end() {
         leases,
         Err(ReadError::Storage(StorageError::DamagedTable { .. }))
     ));
+}
+
+/// LMDB reuses the overflow pages of a value that the same transaction has written.
+#[test]
+fn spare_pages_of_a_large_value_are_damage_only_if_its_tree_does_not_count_them() {
+    /// The flags of an overflow page and its number of pages, which end its header.
+    const FOUR_OVERFLOW_PAGES: [u8; 6] = [4, 0, 4, 0, 0, 0];
+    let page_bytes = rustix::param::page_size();
+    let mut harness = Harness::new(Options::default());
+    for pages in [3, 1] {
+        harness.set(Table(1), b"role", Some(&vec![7; pages * page_bytes]));
+        harness.seal();
+    }
+    harness.set(Table(1), b"user", Some(&vec![7; page_bytes]));
+    harness.seal();
+    harness.flush(0);
+    assert_eq!(named(harness.store.scrub(|| true)), Ok(true));
+
+    let path = store_dir(harness.dir.path()).join("env-00000001/data.mdb");
+    let content = fs::read(&path).expect("readable");
+    let mut pages = content.chunks(page_bytes);
+    let page = pages.position(|page| page[10..16] == FOUR_OVERFLOW_PAGES);
+    let count_offset = page.expect("the value has spare pages") * page_bytes + 12;
+    let file = fs::File::options().write(true).open(path).expect("opens");
+    file.write_all_at(&[5], count_offset as u64)
+        .expect("written");
+    assert_eq!(named(harness.store.scrub(|| true)), Err("storage"));
 }
