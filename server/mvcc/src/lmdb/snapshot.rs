@@ -281,6 +281,25 @@ impl Snapshot {
         rows.map_err(|error| self.env.error(error))
     }
 
+    /// Compares LMDB's number of rows with the manifest. A start and a defragmentation rely on it.
+    pub(crate) fn check_row_count(&self) -> Result<(), StorageError> {
+        self.env.watch(|| {
+            let Some(manifest) = self.records()?.manifest else {
+                return Ok(());
+            };
+            let (mut rows, mut next) = (0_u64, Some(Revision::default()));
+            while let Some(first) = next {
+                let section = Section::at(&self.env, &self.txn, &manifest, first)?;
+                rows = rows.wrapping_add(section.tally.count);
+                next = section.end;
+            }
+            match rows == self.rows()? {
+                true => Ok(()),
+                false => Err(self.env.note_mismatch("the row counts".to_owned())),
+            }
+        })
+    }
+
     /// Whether there are neither rows nor table entries.
     pub(crate) fn is_empty(&self) -> Result<bool, StorageError> {
         let entries = self.env.watch(|| self.env.tables.len(&self.txn))?;

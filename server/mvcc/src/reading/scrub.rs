@@ -30,6 +30,7 @@ impl Store {
             }
             next = scrub_rows(&self.env().snapshot()?, from, upto, step_rows)?;
         }
+        self.env().snapshot()?.check_row_count()?;
         self.env().snapshot()?.walk_tables(|_, _| Ok(()))?;
 
         let mut pages = PagePosition::default();
