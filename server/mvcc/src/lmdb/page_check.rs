@@ -277,6 +277,8 @@ impl<'f> PageCheck<'f> {
             page = branch.node(choose(&branch)).child();
         }
 
+        // An outdated catalog has a root that is free, and that a later commit would overwrite.
+        let roots = [self.roots.history, self.roots.tables, self.roots.meta].map(|it| it.root);
         let mut txn_id = 0;
         for node in self.read(page, 1)?.nodes() {
             let list = self.pages.value(&node)?;
@@ -286,7 +288,7 @@ impl<'f> PageCheck<'f> {
                     .into_iter()
                     .chain(listed)
                     .chain([1]);
-                bounded.is_sorted_by(|one, next| one > next)
+                bounded.is_sorted_by(|one, next| one > next && !roots.contains(next))
             });
             if !is_possible || node.key.len() != 8 || number(node.key) <= txn_id {
                 return Err(malformed(page));
