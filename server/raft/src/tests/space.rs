@@ -130,11 +130,8 @@ fn come_back(consensus: &Consensus, reader: &Reader) {
     // If the alarm is disarmed before any space was freed, it must be raised again while there is
     // still a reserve.
     one(consensus, disarm()).unwrap();
-    // The disarm reaches the queue just after its response, so the old alarm may refuse one more put.
-    eventually("the alarm stands again", || {
-        put_until_refused(consensus);
-        consensus.derived_alarms() == [NO_SPACE]
-    });
+    put_until_refused(consensus);
+    until_alarmed(consensus);
     for n in 0..16 {
         one(consensus, delete(&format!("k{n}"))).unwrap();
     }
