@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 
 use crate::conformance::requests::{everything, watch};
 
-/// A read. Its revisions must be above the last compaction.
+/// A request that reads data from a member. Its revisions must be above the last compaction.
 #[derive(Clone, Copy, Debug)]
 pub enum Way {
     Range(i64),
