@@ -30,6 +30,7 @@ mod serve;
 mod service_log;
 mod terminal;
 mod timestamp;
+mod verdict;
 mod version;
 
 use std::ffi::OsString;

@@ -7,6 +7,7 @@ use clap::Subcommand;
 use keystead_client::bytes::Bytes;
 use keystead_client::relay::Relay;
 use keystead_client::{CallOptions, Client, Error, Kind, Outcome};
+use keystead_proto::internal::Role;
 use keystead_proto::replication::{
     AbortRequest, AbortResponse, DemoteRequest, PromoteRequest, PromoteResponse, ResumeRequest,
     StatusRequest, StatusResponse,
@@ -17,6 +18,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::output::response::Response;
 use crate::terminal::report;
+use crate::verdict::conclude;
 
 const STATUS: &str = "/keystead.replication.Replication/Status";
 const PROMOTE: &str = "/keystead.replication.Replication/Promote";
@@ -37,7 +39,8 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 Example: keystead standby status")]
 pub enum Standby {
-    /// Shows the cluster's role and its lag. Fails if there is a problem
+    /// Shows the cluster's role and its lag. Fails if there is a problem, or if a member of a
+    /// standby is not healthy
     #[command(after_help = "Example: keystead standby status -w json")]
     Status,
     /// Performs a switchover: stops writes on the source, waits for its last change, and makes the
@@ -91,9 +94,10 @@ impl Standby {
                 });
                 let status = status(&client).await?;
                 context.print(&Response::Standby(&status))?;
-                match status.problem.is_empty() {
-                    true => Ok(()),
-                    false => Err(CommandError::already_reported()),
+                match (status.problem.is_empty(), status.role()) {
+                    (false, _) => Err(CommandError::already_reported()),
+                    (true, Role::Standby | Role::Loading) => check_members(&context).await,
+                    (true, Role::Primary | Role::Demoted) => Ok(()),
                 }
             }
             Standby::Promote {
@@ -133,13 +137,25 @@ impl Standby {
     }
 }
 
+/// `endpoint health` fails on a standby, so this decides whether an upgrade may stop the next member.
+async fn check_members(context: &Context) -> Result<()> {
+    let cluster = keystead_status::standby(&context.options).await;
+    let cluster = cluster.map_err(|failures| {
+        let causes = failures.iter().map(|it| format!("\n  {it}"));
+        let message = format!("the members cannot be checked{}", String::from_iter(causes));
+        CommandError::new(Exit::Error, message)
+    })?;
+    let checklist = cluster.check_members(&context.client).await;
+    conclude(&checklist, "not all members of the standby are healthy").map(drop)
+}
+
 fn warn(warnings: &[String]) {
     for warning in warnings {
         report(&format!("Warning: {warning}"));
     }
 }
 
-async fn status(client: &Client) -> Result<StatusResponse> {
+pub(super) async fn status(client: &Client) -> Result<StatusResponse> {
     let request = StatusRequest {}.encode_to_vec();
     decode(Relay::new(client, None).read(STATUS, &request).await)
 }

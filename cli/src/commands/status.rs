@@ -1,11 +1,12 @@
 //! `status`: prints a diagnosis of the cluster, and fails unless the cluster is healthy.
 
 use clap::Args;
-use keystead_status::Report;
+use keystead_status::{Cluster, Report};
 
 use crate::command_error::{CommandError, Result};
 use crate::context::Context;
 use crate::output::response::Response;
+use crate::verdict::report_unchecked;
 
 /// Reports whether the cluster is healthy, and how to fix any problems
 #[derive(Args)]
@@ -19,6 +20,9 @@ impl StatusCommand {
     pub async fn run(self, context: Context) -> Result<()> {
         let report = Report::of(&context.options).await?;
         context.print(&Response::ClusterStatus(&report))?;
+        for what in report.cluster.iter().flat_map(Cluster::unchecked) {
+            report_unchecked(&what);
+        }
         match report.is_healthy() {
             true => Ok(()),
             false => Err(CommandError::already_reported()),

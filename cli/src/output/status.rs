@@ -149,6 +149,7 @@ fn cluster_json(cluster: &Cluster) -> Value {
         "role": cluster.status.role.name(),
         "revision": status.header.revision,
         "compared_revision": cluster.compared_revision(),
+        "unchecked": cluster.unchecked(),
         "leader": cluster.leader().map(|id| cluster.name_of(id)),
         "alarms": Vec::from_iter(cluster.status.alarms.iter().map(|alarm| &alarm.kind)),
         "space": {

@@ -11,10 +11,11 @@ const { assemble } = await import("../web/model/cluster.js");
 const { decodeStatus } = await import("../web/model/status.js");
 const { findings } = await import("../web/model/verdict.js");
 
-/** @import { Member } from "../web/model/cluster.js" */
+/** @import { Comparison, Member } from "../web/model/cluster.js" */
 /**
  * @typedef {{ state: Member["state"], learner: boolean, leader: number, errors: string[], version: string,
- *   revision: number, file: number, used: number, quota: number, lag: number, metrics: string[] | null }} Facts
+ *   revision: number, file: number, used: number, quota: number, lag: number, metrics: string[] | null,
+ *   metrics_error?: string }} Facts
  * @typedef {{ name: string, all?: Partial<Facts>, members: Partial<Facts>[], endpoints?: object[],
  *   findings: string[][] }} Case
  */
@@ -24,10 +25,13 @@ const COMMITTED = 100_000;
 /** @type {{ now: number, defaults: Facts, cases: Case[] }} */
 const table = JSON.parse(readFileSync(new URL("../../../tools/status/tests/verdicts.json", import.meta.url), "utf8"));
 
-/** @param {Partial<Facts>[]} members */
-function verdict(members) {
+/**
+ * @param {Partial<Facts>[]} members
+ * @param {Comparison} [comparison]
+ */
+function verdict(members, comparison) {
   const listed = members.map((own, index) => {
-    const { state, learner, metrics, errors, version, ...numbers } = { ...table.defaults, ...own };
+    const { state, learner, metrics, metrics_error, errors, version, ...numbers } = { ...table.defaults, ...own };
     const member = { id: BigInt(index + 1), name: `m${index + 1}`, urls: [], isLearner: learner, state };
     const status = decodeStatus({
       header: { member_id: `${member.id}`, revision: `${numbers.revision}` },
@@ -40,11 +44,11 @@ function verdict(members) {
       errors,
       version,
     });
-    const reported = { status, metrics: metrics ? new Metrics(metrics.join("\n")) : undefined };
+    const reported = { status, metricsError: metrics_error, metrics: metrics ? new Metrics(metrics.join("\n")) : undefined };
     return /** @type {Member} */ (state === "up" ? { ...member, ...reported } : member);
   });
   const cluster = assemble(listed[0].status ?? assert.fail("m1 is up"), listed, listed[0].metrics);
-  return findings(cluster, [], table.now).map(({ tone, sentence, advice, commands = [] }) => [
+  return findings({ ...cluster, comparison }, [], table.now).map(({ tone, sentence, advice, commands = [] }) => [
     `${tone}: ${sentence}`,
     ...(advice ? [advice] : []),
     ...commands,
@@ -60,4 +64,16 @@ test("the verdict is that of the table", () => {
 
 test("a member that the browser cannot ask leaves the verdict open", () => {
   assert.deepEqual(verdict([{}, {}, { state: "unknown" }]), [["neutral: m1 leads; waiting for a response from m3."]]);
+});
+
+test("the verdict stays open until the endpoints were compared", () => {
+  assert.deepEqual(verdict([{}], { timeMs: 1 }), [["neutral: m1 leads; the endpoints are being compared."]]);
+});
+
+test("a member that refuses keystead ui is reported once, with the cause", () => {
+  /** @type {Comparison} */
+  const comparison = { timeMs: 1, findings: [{ tone: "warning", sentence: "m2 does not respond.", advice: "Refused." }] };
+  for (const state of /** @type {const} */ (["connected", "silent"])) {
+    assert.deepEqual(verdict([{}, { state }], comparison), [["warning: m2 does not respond.", "Refused."]]);
+  }
 });

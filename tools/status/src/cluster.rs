@@ -1,6 +1,9 @@
 //! The collected state of a cluster, and the figures that follow from it.
 
+use keystead_checklist::{Checklist, Outcome};
+
 use crate::comparison::Endpoint;
+use crate::evidence::Check;
 use crate::metrics::Metrics;
 use crate::status::Status;
 
@@ -15,6 +18,8 @@ pub struct Cluster {
     pub endpoints: Vec<Endpoint>,
     /// The user's endpoints that did not respond, and are not client URLs of members.
     pub silent: Vec<String>,
+    /// What was read from each member, and why the rest was not.
+    pub checklist: Checklist<Check>,
 }
 
 /// A member.
@@ -30,6 +35,8 @@ pub struct Member {
     pub is_learner: bool,
     /// Whether the member responds.
     pub state: Reachability,
+    /// The error of a silent member whose client URL accepts connections.
+    pub failure: Option<String>,
     /// The member's status, if it responds.
     pub status: Option<Status>,
     /// Its metrics, if it serves them at its client URL.
@@ -43,9 +50,10 @@ pub struct Member {
 pub enum Reachability {
     /// The member responds.
     Up,
-    /// Its peers reach it, and there seems to be no route to it from here.
+    /// Its peers reach it, and its client URLs accept no connection from here.
     Connected,
-    /// Its peers have a connection to it, but it does not respond although others do.
+    /// Its peers have a connection to it, but it does not report its status although other members
+    /// do, or although it accepts connections.
     Silent,
     /// The member does not respond, and is not known to have a connection to its peers.
     Down,
@@ -67,6 +75,21 @@ pub struct Space {
 }
 
 impl Member {
+    /// The outcome of any check of a member that does not respond.
+    pub fn absence(&self) -> Outcome {
+        let cause = match (self.state, &self.failure) {
+            (Reachability::Connected, _) => {
+                let cause = "this machine has no route to it, but its peers are connected to it";
+                return Outcome::Excused(cause.to_owned());
+            }
+            (_, Some(failure)) => failure,
+            (Reachability::Down, _) => "it is down",
+            (Reachability::Unstarted, _) => "it has not started",
+            (Reachability::Up | Reachability::Silent, _) => "it does not respond",
+        };
+        Outcome::Failed(cause.to_owned())
+    }
+
     /// Whether it is known to run a release that does not enforce the revocations of
     /// `keystead cert`.
     pub fn ignores_revocations(&self) -> bool {
@@ -80,6 +103,13 @@ impl Cluster {
     pub fn name_of(&self, id: u64) -> String {
         let member = self.members.iter().find(|member| member.id == id);
         member.map_or_else(|| format!("{id:x}"), |member| member.name.clone())
+    }
+
+    /// The address at which a member has responded.
+    pub fn address_of(&self, member: &Member) -> Option<&str> {
+        let first = self.endpoints.first()?;
+        let is_its = |it: &&Endpoint| it.id() == member.id && first.shares_cluster_with(it);
+        Some(&self.endpoints.iter().find(is_its)?.address)
     }
 
     /// The id of the leader. `None` also if it is down, because its followers still report it for a

@@ -3,38 +3,31 @@
 //! unresponsive ones cost only one timeout in total.
 
 use futures::future::join_all;
-use keystead_client::relay::HttpDialler;
-use keystead_client::{Client, ConnectOptions, Error, Hash, Kind};
-use tokio::time::timeout;
+use keystead_checklist::{Checklist, Outcome};
+use keystead_client::{Client, ConnectOptions, Error};
 
 use crate::cluster::{Cluster, Member, Reachability};
 use crate::comparison::Endpoint;
-use crate::metrics::Metrics;
-use crate::scrape::scrape;
-use crate::status::{Role, Status};
+use crate::evidence::{Check, Subject};
+use crate::hashes;
+use crate::probe::{Probe, accepts_connections};
 
-/// A hash reads the whole history, so the data of a larger store is not compared.
-const MAX_HASHED_BYTES: i64 = 1 << 30;
-
-/// How much to collect.
+/// What to collect.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Depth {
-    /// Statuses, member lists and metrics.
-    Status,
-    /// Also the hashes of the data.
+pub(crate) enum Scope {
+    /// Statuses, member lists and metrics. If the endpoints belong to several clusters, the result
+    /// describes a primary.
+    Primary,
+    /// Only statuses and member lists. It describes a cluster that is not a primary, if there is one.
+    Standby,
+    /// Like `Primary`, with the hashes of the data.
     Data,
-}
-
-/// A connection to one address, and what its member has reported.
-struct Probe {
-    client: Client,
-    found: Endpoint,
 }
 
 /// Returns the cluster if any endpoint told its status, and why each other address did not.
 pub(crate) async fn cluster_state(
     options: &ConnectOptions,
-    depth: Depth,
+    scope: Scope,
 ) -> (Option<Cluster>, Vec<Error>) {
     if options.wait_for_server {
         // One member is enough. If none starts, the visits tell why.
@@ -43,8 +36,9 @@ pub(crate) async fn cluster_state(
     let (mut probes, mut failures) = probe_all(&options.endpoints, options).await;
     // The endpoints may also list the standby of a cluster, or a member that has left it.
     probes.sort_by_key(|Probe { found, .. }| {
+        let has_other_role = found.is_primary() == (scope == Scope::Standby);
         let has_no_leader = found.status.response.leader == 0;
-        (found.members.is_none(), !found.is_primary(), has_no_leader)
+        (found.members.is_none(), has_other_role, has_no_leader)
     });
     let Some(first) = probes.first().map(|it| it.found.clone()) else {
         return (None, failures);
@@ -68,22 +62,29 @@ pub(crate) async fn cluster_state(
     let leader =
         own.find(|it| it.id() == first.status.response.leader && first.shares_cluster_with(it));
     let committed = leader.unwrap_or(&first).status.response.raft_index;
-    // Entries that were committed between two visits must not count as lag.
-    join_all(probes.iter_mut().map(Probe::refresh)).await;
-    if depth == Depth::Data {
-        add_hashes(&mut probes).await;
+    let mut readings = vec![(Subject::Status, vec![Outcome::Confirmed; probes.len()])];
+    if scope != Scope::Standby {
+        let scraped = join_all(probes.iter_mut().map(|it| it.scrape(options))).await;
+        // Entries that were committed between two visits must not count as lag.
+        let refreshed = join_all(probes.iter_mut().map(Probe::refresh)).await;
+        readings.extend([(Subject::Metrics, scraped), (Subject::Status, refreshed)]);
     }
+    if scope == Scope::Data && listed.len() > 1 {
+        readings.push((Subject::Data, hashes::add(&mut probes).await));
+    }
+
     let endpoints = Vec::from_iter(probes.into_iter().map(|it| it.found));
     let own = Vec::from_iter(
         endpoints
             .iter()
             .filter(|it| endpoints[0].shares_cluster_with(it)),
     );
-    let describe = |listed| member(listed, &own, committed);
-    let mut members = Vec::from_iter(listed.into_iter().map(describe));
+    let describe = |listed| member(listed, &own, committed, &failures);
+    let mut members = join_all(listed.into_iter().map(describe)).await;
     members.sort_by(|a, b| a.name.cmp(&b.name));
     let cluster = Cluster {
         status: endpoints[0].status.clone(),
+        checklist: checklist(&members, &endpoints, &readings),
         members,
         endpoints,
         silent,
@@ -91,25 +92,27 @@ pub(crate) async fn cluster_state(
     (Some(cluster), failures)
 }
 
-/// Asks the members of each cluster for their hash at the highest revision that all of them have.
-async fn add_hashes(probes: &mut [Probe]) {
-    let can_hash = |it: &Endpoint| {
-        let Status { response, role, .. } = &it.status;
-        // An unfit member may refuse the call, which would be repeated for a minute.
-        it.status.condition.is_none()
-            && !response.is_learner
-            && *role != Role::Loading
-            && response.db_size_in_use_bytes <= MAX_HASHED_BYTES
+/// Lists each subject of each member. `readings` has the outcome at each of the `endpoints`.
+fn checklist(
+    members: &[Member],
+    endpoints: &[Endpoint],
+    readings: &[(Subject, Vec<Outcome>)],
+) -> Checklist<Check> {
+    let check = |subject, member: &Member| Check {
+        subject,
+        member: member.name.clone(),
     };
-    let common_revision = |own: &Endpoint| {
-        let all = probes.iter().map(|it| &it.found);
-        let peers = Vec::from_iter(all.filter(|it| can_hash(it) && own.shares_cluster_with(it)));
-        let revisions = peers.iter().map(|it| it.status.response.header.revision);
-        revisions.min().filter(|_| can_hash(own) && peers.len() > 1)
-    };
-    let revisions = Vec::from_iter(probes.iter().map(|it| common_revision(&it.found)));
-    let hashing = probes.iter_mut().zip(revisions);
-    join_all(hashing.map(|(probe, revision)| probe.hash(revision))).await;
+    let mut checklist = Checklist::of(members.iter().map(|it| check(Subject::Status, it)));
+    for member in members {
+        let is_its = |it: &Endpoint| it.id() == member.id && endpoints[0].shares_cluster_with(it);
+        match endpoints.iter().position(is_its) {
+            Some(index) => readings.iter().for_each(|(subject, outcomes)| {
+                checklist.record(check(*subject, member), outcomes[index].clone());
+            }),
+            None => checklist.record(check(Subject::Status, member), member.absence()),
+        }
+    }
+    checklist
 }
 
 /// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without
@@ -154,16 +157,30 @@ fn members(endpoint: &Endpoint) -> Vec<keystead_client::Member> {
     })
 }
 
-fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64) -> Member {
+async fn member(
+    listed: keystead_client::Member,
+    probes: &[&Endpoint],
+    committed: u64,
+    failures: &[Error],
+) -> Member {
     let probe = probes.iter().find(|it| it.id() == listed.id);
     let applied = probe.map(|it| it.status.response.raft_applied_index);
+    let mut state = match probe {
+        Some(_) => Reachability::Up,
+        None if listed.client_urls.is_empty() => Reachability::Unstarted,
+        None => state_by_peers(listed.id, probes),
+    };
+    let mut failure = None;
+    if matches!(state, Reachability::Connected | Reachability::Silent) {
+        failure = failure_with_route(&listed.client_urls, failures).await;
+    }
+    if failure.is_some() {
+        state = Reachability::Silent;
+    }
     Member {
         id: listed.id,
-        state: match probe {
-            Some(_) => Reachability::Up,
-            None if listed.client_urls.is_empty() => Reachability::Unstarted,
-            None => state_by_peers(listed.id, probes),
-        },
+        state,
+        failure,
         name: match listed.name.is_empty() {
             true => format!("{:x}", listed.id),
             false => listed.name,
@@ -174,6 +191,17 @@ fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64)
         metrics: probe.and_then(|it| it.metrics.clone()),
         lag_entries: applied.map(|applied| committed.saturating_sub(applied)),
     }
+}
+
+/// The error of one of these URLs, if a missing route does not explain it.
+async fn failure_with_route(urls: &[String], failures: &[Error]) -> Option<String> {
+    for failure in failures {
+        let is_its = urls.iter().any(|url| is_url_of(url, &failure.endpoint));
+        if is_its && accepts_connections(&failure.endpoint).await {
+            return Some(format!("{}: {}", failure.endpoint, failure.message));
+        }
+    }
+    None
 }
 
 /// Decides about a member that did not respond. This machine may only lack a route to it, so its
@@ -193,59 +221,6 @@ fn state_by_peers(id: u64, probes: &[&Endpoint]) -> Reachability {
         (true, true) => Reachability::Silent,
         (true, false) => Reachability::Connected,
     }
-}
-
-impl Probe {
-    async fn to(address: &str, options: &ConnectOptions) -> Result<Probe, Error> {
-        let client = Client::connect(ConnectOptions {
-            endpoints: vec![address.to_owned()],
-            sync_interval: None,
-            wait_for_server: false,
-            ..options.clone()
-        })
-        .await?;
-        let status = Status::from(client.status().await?);
-        let members = match status.response.is_learner {
-            true => None,
-            false => Some(client.members_of_one().await?.members),
-        };
-        let found = Endpoint {
-            address: address.to_owned(),
-            status,
-            members,
-            metrics: metrics(address, options).await,
-            hash: None,
-        };
-        Ok(Probe { client, found })
-    }
-
-    async fn refresh(&mut self) {
-        if let Ok(status) = self.client.status().await {
-            self.found.status = status.into();
-        }
-    }
-
-    async fn hash(&mut self, revision: Option<i64>) {
-        let Some(revision) = revision else {
-            return;
-        };
-        // etcd 3.5 does not repeat the revision.
-        let hashed = self.client.hash(revision).await;
-        // The hash may be the first read to meet the damage, which the status then did not show.
-        if hashed.as_ref().is_err_and(|it| it.kind == Kind::Corrupt) {
-            self.found.status.condition = Some("damaged".to_owned());
-        }
-        self.found.hash = hashed.ok().map(|hash| Hash { revision, ..hash });
-    }
-}
-
-/// With `--listen-client-http-urls`, a client URL serves no metrics.
-async fn metrics(address: &str, options: &ConnectOptions) -> Option<Metrics> {
-    let dialler = HttpDialler::new(address, options.tls.clone()).ok()?;
-    let response = timeout(options.call.deadline, scrape(&dialler)).await;
-    let (status, body) = response.ok()?.ok()?;
-    let text = String::from_utf8_lossy(&body);
-    status.is_success().then(|| Metrics::parse(&text))
 }
 
 #[cfg(test)]

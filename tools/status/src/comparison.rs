@@ -56,6 +56,13 @@ impl Endpoint {
         }
     }
 
+    /// Hashes are comparable if they cover the same revisions, and were computed by the same release
+    /// of etcd. `None` without a hash.
+    pub(crate) fn hash_scope(&self) -> Option<(i64, i64, &str)> {
+        let (hash, version) = (self.hash?, &self.status.response.version);
+        Some((hash.compact_revision, hash.revision, version))
+    }
+
     fn cluster_id(&self) -> u64 {
         self.status.response.header.cluster_id
     }
@@ -165,18 +172,13 @@ fn further_cluster(first: &[&Endpoint], other: &[&Endpoint]) -> Option<Finding> 
     is_stalled.then(|| Finding::new(Warning, sentence).run(command))
 }
 
-/// Hashes are comparable if they cover the same revisions, and were computed by the same release of
-/// etcd.
 fn data(cluster: &[&Endpoint]) -> Option<Finding> {
     let hashed = Vec::from_iter(cluster.iter().filter_map(|it| Some((*it, it.hash?))));
-    let scope = |(endpoint, hash): &(&Endpoint, Hash)| {
-        let version = endpoint.status.response.version.clone();
-        (hash.compact_revision, hash.revision, version)
-    };
-    distinct(hashed.iter().map(scope))
+    distinct(cluster.iter().filter_map(|it| it.hash_scope()))
         .into_iter()
         .find_map(|wanted| {
-            let comparable = Vec::from_iter(hashed.iter().filter(|it| scope(it) == wanted));
+            let comparable = hashed.iter().filter(|it| it.0.hash_scope() == Some(wanted));
+            let comparable = Vec::from_iter(comparable);
             let hashes = distinct(comparable.iter().map(|(_, hash)| hash.hash));
             if hashes.len() < 2 {
                 return None;

@@ -3,7 +3,7 @@
 //! needs no quorum.
 //!
 //! ```text
-//!   collect ─► cluster, status, metrics ─► verdict, certificates, comparison ─► Report
+//!   collect, probe, hashes ─► cluster, status, metrics ─► verdict, certificates, comparison, evidence ─► Report
 //! ```
 //!
 //! The web UI has the same verdict in `server/web-ui/web/model/verdict.js`. `tests/verdicts.json`
@@ -16,9 +16,12 @@ mod cluster;
 mod collect;
 mod comparison;
 mod conditions;
+mod evidence;
 mod finding;
 mod formatting;
+mod hashes;
 mod metrics;
+mod probe;
 mod quorum;
 mod scrape;
 mod status;
@@ -32,6 +35,7 @@ pub use certificates::{PROFILE_ADVICE, tells_of_ended_certificate, tells_of_miss
 pub use cluster::{Cluster, Member, Reachability, Space};
 pub use collect::may_call;
 pub use comparison::Endpoint;
+pub use evidence::{Check, Subject};
 pub use finding::{Finding, Severity};
 pub use formatting::percent;
 pub use metrics::Metrics;
@@ -39,7 +43,7 @@ pub use scrape::scrape;
 pub use status::{Alarm, Role, Status};
 pub use verdict::findings;
 
-use crate::collect::Depth;
+use crate::collect::Scope;
 
 /// The state of a cluster, and the verdict on it.
 #[derive(Debug)]
@@ -57,7 +61,7 @@ impl Report {
     /// # Errors
     /// An endpoint is invalid, or the cluster refuses the user.
     pub async fn of(options: &ConnectOptions) -> keystead_client::Result<Report> {
-        let (cluster, failures) = collect::cluster_state(options, Depth::Data).await;
+        let (cluster, failures) = collect::cluster_state(options, Scope::Data).await;
         let mut findings = Vec::from_iter(certificates::refusals(&failures));
         if let Some(cluster) = &cluster {
             findings.extend(certificates::own(&options.tls, SystemTime::now()));
@@ -86,17 +90,35 @@ impl Report {
     }
 }
 
-/// The findings about endpoints that belong to different clusters. It compares no data, so it is
-/// cheap enough to repeat.
+/// The findings that a browser cannot make: about endpoints that belong to different clusters, and
+/// about members that accept connections and do not respond. It compares no data, so it is cheap
+/// enough to repeat.
 pub async fn compare_endpoints(options: &ConnectOptions) -> Vec<Finding> {
-    let (cluster, _) = collect::cluster_state(options, Depth::Status).await;
-    cluster.map_or_else(Vec::new, |it| {
-        comparison::findings(&it.endpoints, &it.silent)
-    })
+    let (cluster, failures) = collect::cluster_state(options, Scope::Primary).await;
+    let Some(cluster) = cluster else {
+        // The user may log in only in the browser.
+        let failure = failures.iter().find(|it| it.kind != Kind::Unauthenticated);
+        let finding = Finding::new(Severity::Neutral, "The endpoints could not be compared.");
+        return Vec::from_iter(failure.map(|it| finding.advise(format!("Cause: {}.", it.message))));
+    };
+    let refusing = cluster.members.iter().filter(|it| it.failure.is_some());
+    let mut findings = comparison::findings(&cluster.endpoints, &cluster.silent);
+    findings.extend(refusing.filter_map(verdict::absence));
+    findings
 }
 
 /// The finding that the endpoints belong to several clusters that accept writes, if they do.
 pub async fn split_brain(options: &ConnectOptions) -> Option<Finding> {
-    let (cluster, _) = collect::cluster_state(options, Depth::Status).await;
+    let (cluster, _) = collect::cluster_state(options, Scope::Primary).await;
     comparison::split_brain(&comparison::clusters(&cluster?.endpoints))
+}
+
+/// The members of the cluster at these endpoints, without their metrics and data. Among several
+/// clusters, it chooses one that is not a primary.
+///
+/// # Errors
+/// The failures of the endpoints, if none has reported its status.
+pub async fn standby(options: &ConnectOptions) -> Result<Cluster, Vec<keystead_client::Error>> {
+    let (cluster, failures) = collect::cluster_state(options, Scope::Standby).await;
+    cluster.ok_or(failures)
 }

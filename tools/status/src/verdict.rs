@@ -2,6 +2,7 @@
 //! `model/verdict.js` has the same functions, and `tests/verdicts.json` checks that both produce
 //! the same text.
 
+use keystead_checklist::Confirmed;
 use keystead_client::Error;
 
 use crate::cluster::{Cluster, Member, Reachability};
@@ -10,7 +11,7 @@ use crate::finding::Finding;
 use crate::finding::Severity::{Bad, Good, Neutral, Warning};
 use crate::formatting::{distinct, duration, list, number, percent};
 use crate::status::Role;
-use crate::{certificates, client_certificates, comparison};
+use crate::{certificates, client_certificates, comparison, evidence};
 
 /// The share of the quota from which the verdict warns.
 const NEARLY_FULL: f64 = 0.8;
@@ -53,8 +54,11 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(history(cluster));
     problems.extend(cluster.members.iter().filter_map(lag));
     problems.extend(versions(cluster));
-    if problems.is_empty() {
-        problems.push(all_well(cluster));
+    match cluster.checklist.verdict() {
+        Ok(confirmed) if problems.is_empty() => problems.push(all_well(cluster, confirmed)),
+        Ok(_) => {}
+        Err(gaps) if gaps.is_empty() => problems.push(evidence::none()),
+        Err(gaps) => problems.extend(evidence::unknown(&gaps)),
     }
     problems.extend(client_certificates::expiring(cluster, now_secs));
     problems.sort_by_key(|problem| problem.severity);
@@ -82,7 +86,7 @@ pub(crate) fn without_status(failures: &[Error]) -> Finding {
     Finding::new(Bad, "No member responds.").advise(advice)
 }
 
-fn all_well(cluster: &Cluster) -> Finding {
+fn all_well(cluster: &Cluster, _: Confirmed) -> Finding {
     if cluster.members.iter().all(|member| member.is_learner) {
         let sentence =
             "This member is a learner, which does not report the state of the other members.";
@@ -249,19 +253,25 @@ fn down(cluster: &Cluster) -> Option<Finding> {
     Some(Finding::new(Warning, format!("{names} {verb} down{effect}.")).advise(advice))
 }
 
-fn absence(
-    Member {
-        id, name, state, ..
-    }: &Member,
-) -> Option<Finding> {
-    match state {
-        Reachability::Silent => Some(Finding::new(Warning, format!("{name} does not respond.")).advise(
-            "It may be frozen or overloaded. Check its process, and the route to its client URL.",
-        )),
+pub(crate) fn absence(member: &Member) -> Option<Finding> {
+    let (id, name) = (member.id, &member.name);
+    match member.state {
+        Reachability::Silent => {
+            let advice = match &member.failure {
+                Some(failure) => format!(
+                    "{failure}\nIts client URL accepts connections. Check its process, and the certificates of both sides."
+                ),
+                None => "It may be frozen or overloaded. Check its process, and the route to its client URL.".to_owned(),
+            };
+            Some(Finding::new(Warning, format!("{name} does not respond.")).advise(advice))
+        }
         Reachability::Unstarted => Some(
-            Finding::new(Warning, format!("Member {name} was added but has not started."))
-                .advise("Start it with --initial-cluster-state existing, or remove it.")
-                .run(format!("keystead member remove {id:x}")),
+            Finding::new(
+                Warning,
+                format!("Member {name} was added but has not started."),
+            )
+            .advise("Start it with --initial-cluster-state existing, or remove it.")
+            .run(format!("keystead member remove {id:x}")),
         ),
         Reachability::Up | Reachability::Connected | Reachability::Down => None,
     }

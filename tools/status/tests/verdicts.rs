@@ -5,8 +5,11 @@
 //! then the case's `all`, then its own fields. A case may also list what the user's `endpoints`
 //! report, at the addresses e1, e2 and so on. Only the command compares those.
 
+use keystead_checklist::{Checklist, Outcome};
 use keystead_client::{Hash, Header};
-use keystead_status::{Cluster, Endpoint, Finding, Member, Metrics, Reachability, findings};
+use keystead_status::{
+    Check, Cluster, Endpoint, Finding, Member, Metrics, Reachability, Subject, findings,
+};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -62,6 +65,8 @@ struct Facts {
     quota: i64,
     lag: u64,
     metrics: Option<Vec<String>>,
+    /// Why its metrics are unknown.
+    metrics_error: Option<String>,
 }
 
 fn member(id: u64, facts: Facts) -> Member {
@@ -89,6 +94,7 @@ fn member(id: u64, facts: Facts) -> Member {
         urls: Vec::new(),
         is_learner: facts.learner,
         state,
+        failure: None,
         status: (state == Up).then(|| status.into()),
         metrics: metrics.map(|lines| Metrics::parse(&lines.join("\n"))),
         lag_entries: (state == Up).then_some(facts.lag),
@@ -139,10 +145,18 @@ fn lines(finding: Finding) -> Vec<String> {
 fn the_verdict_is_that_of_the_table() {
     let table: Table = serde_json::from_str(include_str!("verdicts.json")).expect("the table");
     for case in table.cases {
+        let mut checklist = Checklist::of([]);
         let members = case.members.into_iter().zip(1..).map(|(own, id)| {
             let layers = [table.defaults.clone(), case.all.clone(), own];
             let facts = Value::Object(layers.into_iter().flatten().collect());
-            member(id, serde_json::from_value(facts).expect("a member"))
+            let facts: Facts = serde_json::from_value(facts).expect("a member");
+            let check = Check {
+                subject: Subject::Metrics,
+                member: format!("m{id}"),
+            };
+            let error = facts.metrics_error.clone();
+            checklist.record(check, error.map_or(Outcome::Confirmed, Outcome::Unknown));
+            member(id, facts)
         });
         let members = Vec::from_iter(members);
         let status = members[0].status.clone().expect("m1 is up");
@@ -151,6 +165,7 @@ fn the_verdict_is_that_of_the_table() {
             members,
             endpoints: case.endpoints.into_iter().zip(1..).map(endpoint).collect(),
             silent: case.silent,
+            checklist,
         };
         let found = findings(&cluster, table.now);
         let found = Vec::from_iter(found.into_iter().map(lines));
@@ -178,6 +193,7 @@ fn a_member_that_is_down_is_not_the_leader_although_its_follower_says_so() {
             members: vec![member(1, "up"), member(2, state)],
             endpoints: Vec::new(),
             silent: Vec::new(),
+            checklist: Checklist::of([]),
         };
         assert_eq!(cluster.leader(), leader, "{state}");
     }

@@ -99,14 +99,11 @@ impl Routes {
         }
     }
 
-    /// The findings of `keystead status` about the user's endpoints, which the browser does not
-    /// know.
+    /// The findings of `keystead status` about the user's endpoints and about failed connections,
+    /// neither of which the browser knows.
     async fn comparison(&self) -> Response<Bytes> {
         let options = self.client.current_options();
-        let findings = match options.endpoints.len() {
-            1 => Vec::new(),
-            _ => Box::pin(compare_endpoints(&options)).await,
-        };
+        let findings = Box::pin(compare_endpoints(&options)).await;
         let describe = |it: Finding| {
             json!({
                 "tone": it.severity.name(),

@@ -27,6 +27,9 @@ const PARALLEL_CALLS = 3;
 
 /** A call that failed. */
 export class CallError extends Error {
+  /** @type {number | undefined} The HTTP status, if there was a response. */
+  status;
+
   /**
    * @param {"unavailable" | "login" | "denied" | "compacted" | "too large" | "role" | "unsupported" | "refused"} kind
    * @param {string} message
@@ -147,7 +150,7 @@ export async function fetchText(url, signal, init) {
       clearTimeout(timer);
       timer = startTimer();
     });
-    if (!response.ok) throw refusal(response.status, text);
+    if (!response.ok) throw Object.assign(refusal(response.status, text), { status: response.status });
     return text;
   } catch (error) {
     if (error instanceof CallError) throw error;

@@ -1,6 +1,6 @@
 // Reads the members, and the status and the metrics of each.
 
-import { authorization, call, fetchText, ignore, post } from "../api/gateway.js";
+import { authorization, call, CallError, fetchText, ignore, post } from "../api/gateway.js";
 import { ascending } from "../api/ranges.js";
 import { session } from "../api/session.js";
 import { Metrics } from "../formats/prometheus.js";
@@ -23,6 +23,7 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  *   too.
  * @property {Status | undefined} [status]
  * @property {Metrics | undefined} [metrics]
+ * @property {string | undefined} [metricsError] Why they are unknown, unless the member serves none at this address.
  * @property {number | undefined} [metricsTimeMs] When they were read.
  * @property {number | undefined} [lag] How many committed entries it has not applied.
  */
@@ -38,8 +39,9 @@ import { decodeStatus, STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
  */
 
 /**
- * What `keystead ui` has found by comparing its endpoints, and when it was last asked.
- * @typedef {{ findings: Finding[], timeMs: number }} Comparison
+ * What `keystead ui` has found by comparing its endpoints, and when it was last asked. There are no findings before its
+ * first response.
+ * @typedef {{ findings?: Finding[], timeMs: number }} Comparison
  */
 
 /** A comparison opens a connection to every endpoint. */
@@ -62,16 +64,17 @@ export function clusterSource(context) {
       if (!previous) publish(assemble(status, asked, undefined, false));
       const limited = AbortSignal.any([signal, AbortSignal.timeout(STATUS_TIMEOUT_MS)]);
       const earlier = (/** @type {bigint} */ id) => previous?.members.find((member) => member.id === id);
-      const comparison = context.server === "command" ? compare(previous?.comparison) : undefined;
-      const [metrics, ...members] = await Promise.all([
+      const comparison = context.server === "command" ? (previous?.comparison ?? { timeMs: 0 }) : undefined;
+      const [{ metrics, metricsError }, , ...members] = await Promise.all([
         readMetrics(context.server === "command" ? `../members/${status.member}/` : "../", limited),
+        comparison && compare(comparison, limited),
         ...asked.map((member) => ask(context, member, earlier(member.id), limited)),
       ]);
       if (metrics) recordRates(status.member, metrics);
       const reachesOthers = members.some(({ id, state }) => state === "up" && id !== status.member);
       /** @type {Member[]} */
       const judged = members.map((member) => {
-        if (member.id === status.member) return { ...member, metrics };
+        if (member.id === status.member) return { ...member, metrics, metricsError };
         if (member.state !== "asking") return member;
         const state = stateByPeers(context, member.id, status, metrics);
         // A frozen process keeps its connections open.
@@ -86,20 +89,29 @@ export function clusterSource(context) {
 }
 
 /**
- * A dead endpoint takes seconds to fail, so the findings arrive in the background, and show with the next poll.
+ * Updates the comparison. A dead endpoint takes seconds to fail, so only the first findings are awaited, until `signal`.
+ * Later ones arrive in the background, and show with the next poll.
  * @param {Comparison} comparison
+ * @param {AbortSignal} signal
  */
-function compare(comparison = { findings: [], timeMs: 0 }) {
-  if (Date.now() - comparison.timeMs < COMPARISON_POLL_MS) return comparison;
+async function compare(comparison, signal) {
+  if (Date.now() - comparison.timeMs < COMPARISON_POLL_MS) return;
   comparison.timeMs = Date.now();
-  fetchText("../comparison", undefined)
-    .then((text) => {
-      /** @type {unknown} */
-      const findings = JSON.parse(text);
-      comparison.findings = /** @type {Finding[]} */ (findings);
-    })
-    .catch(() => undefined);
-  return comparison;
+  const updated = readComparison().then((findings) => (comparison.findings = findings));
+  if (comparison.findings) return;
+  await Promise.race([updated, new Promise((resolve) => signal.addEventListener("abort", resolve))]);
+}
+
+/** @returns {Promise<Finding[]>} */
+async function readComparison() {
+  try {
+    /** @type {unknown} */
+    const findings = JSON.parse(await fetchText("../comparison", undefined));
+    return /** @type {Finding[]} */ (findings);
+  } catch (error) {
+    const advice = `Cause: ${error instanceof Error ? error.message : String(error)}.`;
+    return [{ tone: "neutral", sentence: "The endpoints could not be compared.", advice }];
+  }
 }
 
 /**
@@ -124,14 +136,19 @@ async function readMembers(own, signal) {
 }
 
 /**
+ * An address that serves no metrics, as with `--listen-client-http-urls`, rejects the request at once.
  * @param {string} base
  * @param {AbortSignal} signal
+ * @returns {Promise<Pick<Member, "metrics" | "metricsError">>}
  */
-function readMetrics(base, signal) {
-  return fetchText(`${base}metrics`, signal, { headers: authorization(session.login?.token) }).then(
-    (text) => new Metrics(text),
-    () => undefined,
-  );
+async function readMetrics(base, signal) {
+  try {
+    const text = await fetchText(`${base}metrics`, signal, { headers: authorization(session.login?.token) });
+    return { metrics: new Metrics(text) };
+  } catch (error) {
+    if (!(error instanceof CallError)) throw error;
+    return signal.aborted || error.status === 500 ? { metricsError: error.message } : {};
+  }
 }
 
 /**
@@ -151,7 +168,8 @@ async function ask(context, member, before, signal) {
     const { metrics, metricsTimeMs = 0 } = before ?? {};
     if (Date.now() - metricsTimeMs < OTHER_METRICS_POLL_MS)
       return { ...withStatus(member, status), metrics, metricsTimeMs };
-    return { ...withStatus(member, status), metrics: await readMetrics(base, signal), metricsTimeMs: Date.now() };
+    const read = await readMetrics(base, signal);
+    return { ...withStatus(member, status), ...read, metricsTimeMs: read.metricsError ? 0 : Date.now() };
   }
   return member;
 }

@@ -45,17 +45,19 @@ const TONES = ["bad", "warning", "neutral", "good"];
  * @returns {Finding[]}
  */
 export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
+  const compared = cluster.comparison?.findings ?? [];
   const problems = [
     ...withdrawals(cluster),
     ...disks(cluster),
-    ...(cluster.comparison?.findings ?? []),
+    ...compared,
     ...twoPrimaries(cluster),
     ...leadership(cluster),
     ...revocations(cluster),
     ...alarms(cluster),
     ...inService(cluster),
     ...standby(cluster),
-    ...availability(cluster),
+    // `keystead ui` may have the same finding about a member, with its cause.
+    ...[...availability(cluster)].filter(({ sentence }) => compared.every((other) => other.sentence !== sentence)),
     ...commits(cluster),
     ...certificates(cluster, nowSecs),
     ...clientCertificates(cluster, nowSecs, "expired"),
@@ -63,6 +65,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...history(cluster),
     ...speed(cluster, rates),
     ...versions(cluster),
+    ...unknownMetrics(cluster),
   ];
   if (problems.length === 0) problems.push(allWell(cluster));
   problems.push(...clientCertificates(cluster, nowSecs, "expiring"));
@@ -73,7 +76,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
  * @param {Cluster} cluster
  * @returns {Finding}
  */
-function allWell({ members, status, isComplete }) {
+function allWell({ members, status, isComplete, comparison }) {
   if (members.every(({ isLearner }) => isLearner)) {
     const sentence = "This member is a learner, which does not report the state of the other members.";
     return { tone: "neutral", sentence, advice: "Ask a voting member." };
@@ -83,6 +86,8 @@ function allWell({ members, status, isComplete }) {
   if (unsure.length > 0)
     return { tone: "neutral", sentence: `${leader} leads; waiting for a response from ${listed(unsure)}.` };
   if (!isComplete) return { tone: "neutral", sentence: `${leader} leads; its metrics are being read.` };
+  if (comparison && !comparison.findings)
+    return { tone: "neutral", sentence: `${leader} leads; the endpoints are being compared.` };
   const up = members.length === 1 ? "the only member is up" : `all ${members.length} members are up, ${leader} leads`;
   const well = status.role === "standby" ? "This standby follows its source" : "The cluster is healthy";
   return { tone: "good", sentence: `${well}: ${up} and no alarm is raised.` };
@@ -328,6 +333,17 @@ function* versions({ members }) {
     sentence: `The members run different versions: ${list(running)}.`,
     advice: "Finish the upgrade, one member at a time.",
   };
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* unknownMetrics({ members }) {
+  for (const cause of new Set(members.flatMap(({ metricsError }) => metricsError ?? []))) {
+    const names = listed(members.filter(({ metricsError }) => metricsError === cause));
+    yield { tone: "neutral", sentence: `The metrics of ${names} could not be checked.`, advice: `Cause: ${cause}.` };
+  }
 }
 
 /** @param {bigint} revision */
