@@ -9,7 +9,7 @@ use std::time::Duration;
 use keystead_client::bytes::Bytes;
 use keystead_client::text_file::read_secret;
 use keystead_client::{
-    CallOptions, Client, ConnectOptions, Credentials, Identity, Tls, look_up_endpoints,
+    CallOptions, Client, ConnectOptions, Credentials, Identity, Member, Tls, look_up_endpoints,
     split_endpoints,
 };
 use tracing_subscriber::filter::LevelFilter;
@@ -164,21 +164,21 @@ impl Context {
     }
 
     /// Returns the endpoints to query one at a time: the given ones, or with `--cluster` those of
-    /// all members.
+    /// all members. It then also returns the members.
     ///
     /// # Errors
     /// The member list could not be read.
-    pub async fn each_endpoint(&self, cluster: bool) -> Result<Vec<String>> {
+    pub async fn each_endpoint(&self, cluster: bool) -> Result<(Vec<String>, Vec<Member>)> {
         if !cluster {
-            return Ok(self.endpoints.clone());
+            return Ok((self.endpoints.clone(), Vec::new()));
         }
         let members = self.client.members().await.map_err(|error| {
             CommandError::from(error).map_message(|why| {
                 format!("failed to fetch endpoints from etcd cluster member list: {why}")
             })
         })?;
-        let members = members.members.into_iter();
-        Ok(members.flat_map(|member| member.client_urls).collect())
+        let urls = members.members.iter().flat_map(|it| it.client_urls.clone());
+        Ok((urls.collect(), members.members))
     }
 }
 

@@ -39,7 +39,8 @@ impl Defrag {
         }
         let context = Context::new(globals).await?;
         let mut failed = false;
-        for endpoint in context.each_endpoint(self.cluster).await? {
+        let (endpoints, _) = context.each_endpoint(self.cluster).await?;
+        for endpoint in endpoints {
             let client = context.at(&endpoint)?;
             let spinner = spinner(&endpoint);
             let began = Instant::now();

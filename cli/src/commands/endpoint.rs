@@ -1,7 +1,10 @@
 //! `endpoint`: checks each member separately.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
-use keystead_client::{Alarm, AlarmKind, Client, Kind};
+use keystead_checklist::{Checklist, Outcome};
+use keystead_client::{Alarm, AlarmKind, Client, Header, Kind, Member};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -10,6 +13,7 @@ use crate::context::Context;
 use crate::output::response::{Health, Response};
 use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::report;
+use crate::verdict::{conclude, report_unchecked};
 
 /// Checks each endpoint separately
 #[derive(Args)]
@@ -41,54 +45,101 @@ enum Query {
 
 impl Endpoint {
     pub async fn run(self, context: Context) -> Result<()> {
-        let endpoints = context.each_endpoint(self.cluster).await?;
-        match self.query {
-            Query::Health => health(&context, endpoints).await,
-            Query::Status => status(&context, endpoints).await,
+        let (endpoints, members) = context.each_endpoint(self.cluster).await?;
+        let mut progress = Progress {
+            checklist: Checklist::of(endpoints.clone()),
+            unseen: members,
+        };
+        let failure = match self.query {
+            Query::Health => health(&context, endpoints, &mut progress).await?,
+            Query::Status => status(&context, endpoints, &mut progress).await?,
             Query::Hashkv { rev } => {
                 let revision = rev.last(&context.client, true).await?;
-                hash(&context, endpoints, revision).await
+                hash(&context, endpoints, revision, &mut progress).await?
             }
+        };
+        progress.conclude(failure)
+    }
+}
+
+/// The endpoints that must respond, and the members that should be behind them.
+struct Progress {
+    checklist: Checklist<String>,
+    /// With `--cluster`, the members that have not responded.
+    unseen: Vec<Member>,
+}
+
+impl Progress {
+    fn confirm(&mut self, endpoint: &str, response: &Header) {
+        self.checklist
+            .record(endpoint.to_owned(), Outcome::Confirmed);
+        self.unseen.retain(|it| it.id != response.member_id);
+    }
+
+    /// `failure` is etcdctl's error, if an endpoint has failed.
+    fn conclude(self, failure: Option<CommandError>) -> Result<()> {
+        if let Some(failure) = failure {
+            return Err(failure);
         }
+        conclude(&self.checklist, "not all endpoints were checked")?;
+        // etcdctl succeeds in both cases.
+        for member in self.unseen {
+            let cause = match member.client_urls.is_empty() {
+                true => "it has not started",
+                false => "its client URLs lead to another member",
+            };
+            report_unchecked(&format!("member {:x}: {cause}", member.id));
+        }
+        Ok(())
     }
 }
 
 /// Checks all endpoints at the same time, so that a dead one does not delay the others.
-async fn health(context: &Context, endpoints: Vec<String>) -> Result<()> {
+async fn health(
+    context: &Context,
+    endpoints: Vec<String>,
+    progress: &mut Progress,
+) -> Result<Option<CommandError>> {
     let mut checks = JoinSet::new();
-    for (at, endpoint) in endpoints.into_iter().enumerate() {
-        let client = context.at(&endpoint)?;
-        checks.spawn(async move { (at, check_health(client, endpoint).await) });
+    for (at, endpoint) in endpoints.iter().enumerate() {
+        let client = context.at(endpoint)?;
+        checks.spawn(async move { (at, check_health(client).await) });
     }
-    let mut results = checks.join_all().await;
-    results.sort_by_key(|(at, _)| *at);
-    let results: Vec<Health> = results.into_iter().map(|(_, health)| health).collect();
+    let mut checked = checks.join_all().await;
+    checked.sort_by_key(|(at, _)| *at);
+
+    let mut results = Vec::new();
+    for (endpoint, (_, (took, response))) in endpoints.into_iter().zip(checked) {
+        if let Ok(header) = &response {
+            progress.confirm(&endpoint, header);
+        }
+        results.push(Health {
+            endpoint,
+            took,
+            error: response.err(),
+        });
+    }
     context.print(&Response::Health(&results))?;
-    if results.iter().any(|health| health.error.is_some()) {
-        let causes = results.iter().flat_map(|health| &health.error);
-        return Err(CommandError::new(Exit::Error, "unhealthy cluster").caused_by(causes));
-    }
-    Ok(())
+    let causes = Vec::from_iter(results.iter().flat_map(|health| &health.error));
+    let failure = CommandError::new(Exit::Error, "unhealthy cluster");
+    Ok((!causes.is_empty()).then(|| failure.caused_by(causes)))
 }
 
-async fn check_health(client: Client, endpoint: String) -> Health {
+/// Returns the duration of the read, and the header of the last response or the problem.
+async fn check_health(client: Client) -> (Duration, Result<Header, String>) {
     let began = Instant::now();
     let read = client.get("health").await;
     let took = began.elapsed();
-    let error = match read {
-        Err(error) if error.kind != Kind::PermissionDenied => Some(error.message),
+    let response = match read {
+        Err(error) if error.kind != Kind::PermissionDenied => Err(error.message),
         // A denied read is healthy too, because the permission check needs a quorum.
         Ok(_) | Err(_) => match client.alarms().await {
-            Ok(alarms) if alarms.alarms.is_empty() => None,
-            Ok(alarms) => Some(active(&alarms.alarms)),
-            Err(_) => Some("Unable to fetch the alarm list".to_owned()),
+            Ok(alarms) if alarms.alarms.is_empty() => Ok(alarms.header),
+            Ok(alarms) => Err(active(&alarms.alarms)),
+            Err(_) => Err("Unable to fetch the alarm list".to_owned()),
         },
     };
-    Health {
-        endpoint,
-        took,
-        error,
-    }
+    (took, response)
 }
 
 fn active(alarms: &[Alarm]) -> String {
@@ -100,12 +151,19 @@ fn active(alarms: &[Alarm]) -> String {
     format!("Active Alarm(s): {}", names.collect::<String>())
 }
 
-async fn status(context: &Context, endpoints: Vec<String>) -> Result<()> {
+async fn status(
+    context: &Context,
+    endpoints: Vec<String>,
+    progress: &mut Progress,
+) -> Result<Option<CommandError>> {
     let mut results = Vec::new();
     let mut causes = Vec::new();
     for endpoint in endpoints {
         match context.at(&endpoint)?.status().await {
-            Ok(status) => results.push((endpoint, status)),
+            Ok(status) => {
+                progress.confirm(&endpoint, &status.header);
+                results.push((endpoint, status));
+            }
             Err(error) => {
                 let why = error.message;
                 report(&format!(
@@ -116,28 +174,32 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result<()> {
         }
     }
     context.print(&Response::Statuses(&results))?;
-    if causes.is_empty() {
-        Ok(())
-    } else {
-        Err(CommandError::already_reported().caused_by(&causes))
-    }
+    Ok((!causes.is_empty()).then(|| CommandError::already_reported().caused_by(&causes)))
 }
 
-async fn hash(context: &Context, endpoints: Vec<String>, revision: i64) -> Result<()> {
+async fn hash(
+    context: &Context,
+    endpoints: Vec<String>,
+    revision: i64,
+    progress: &mut Progress,
+) -> Result<Option<CommandError>> {
     let mut results = Vec::new();
-    let mut failed = None;
+    let mut failure = None;
     for endpoint in endpoints {
         match context.at(&endpoint)?.hash(revision).await {
-            Ok(hash) => results.push((endpoint, hash)),
+            Ok(hash) => {
+                progress.confirm(&endpoint, &hash.header);
+                results.push((endpoint, hash));
+            }
             Err(error) => {
                 let why = &error.message;
                 report(&format!(
                     "Failed to get the hash of endpoint {endpoint} ({why})"
                 ));
-                failed = Some(error);
+                failure = Some(error.into());
             }
         }
     }
     context.print(&Response::Hashes(&results))?;
-    failed.map_or(Ok(()), |error| Err(error.into()))
+    Ok(failure)
 }

@@ -2,6 +2,7 @@
 //! and takes them away.
 
 mod foreign_keys;
+mod release;
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
@@ -11,13 +12,11 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use keystead_client::bytes::Bytes;
-use keystead_client::{Client, KeyRange, Lock as ClientLock, LockClient, LockGuard, Range};
+use keystead_client::{Client, KeyRange, Lock as ClientLock, LockGuard, Range};
 use keystead_supervisor::{StopSignals, StopTiming, run_while_held};
-use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
-use crate::output::coordination::text;
 use crate::output::response::Response;
 use crate::terminal::notice;
 
@@ -74,7 +73,7 @@ impl Lock {
                     "lock --release takes the name of one lock",
                 ));
             };
-            return release(&context, name, self.grace).await;
+            return release::release(&context, name, self.grace).await;
         }
         let Some((name, program)) = self.args.split_first() else {
             return Err(CommandError::arguments(
@@ -166,59 +165,6 @@ async fn list(context: &Context, prefix: Bytes) -> Result<()> {
         foreign_keys::warn_below(&context.client, prefix, &locks).await?;
     }
     Ok(())
-}
-
-/// Takes the lock away from the clients that hold it now, and waits until they are gone.
-async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Result<()> {
-    let Context {
-        client, printer, ..
-    } = context;
-    // A role may allow only the keys below the name.
-    let locks = client.locks([name.as_bytes(), b"/"].concat()).await?;
-    let lock = locks.iter().filter(|lock| lock.name == name.as_bytes());
-    let mut handovers = Vec::new();
-    for holder in lock.clone().flat_map(|lock| &lock.holders) {
-        if let Some(handover) = client.force_release(holder, grace).await? {
-            let time = keystead_duration::format(handover.grace());
-            let holder = text(describe(holder).as_bytes(), false);
-            let fields = json!({"holder": holder, "grace_seconds": handover.grace().as_secs_f64()});
-            printer.text_or_json(&format!("{holder} has {time} to let go"), &fields)?;
-            handovers.push(handover);
-        }
-    }
-    for handover in &handovers {
-        handover.wait().await?;
-    }
-
-    let blocker = match lock.flat_map(|lock| &lock.blockers).next() {
-        Some(key) => Some(key.clone()),
-        None => foreign_keys::first(client, name.as_bytes()).await?,
-    };
-    let shown = name.display();
-    let line = match (handovers.is_empty(), &blocker) {
-        (false, None) => format!("released {shown}"),
-        (false, Some(key)) => format!(
-            "released {shown}, but {}",
-            foreign_keys::explain(name.as_bytes(), key)
-        ),
-        (true, None) => format!("{shown} is not held"),
-        (true, Some(key)) => format!(
-            "{shown} has no holder; its waiters are blocked by the key {}, which is below its name",
-            text(key, false)
-        ),
-    };
-    let mut fields = json!({"name": shown.to_string(), "released": handovers.len()});
-    if let Some(key) = blocker {
-        fields["blocker"] = String::from_utf8_lossy(&key).into();
-    }
-    printer.text_or_json(&line, &fields)
-}
-
-fn describe(holder: &LockClient) -> String {
-    match &holder.process {
-        Some(it) => format!("{} ({}) on {}", it.program, it.pid, it.host),
-        None => format!("the holder of {}", String::from_utf8_lossy(&holder.key)),
-    }
 }
 
 /// Prints the lock's key and holds the lock until a signal arrives.
