@@ -8,9 +8,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use keystead_backup::{
-    self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Storage,
-    Target,
+    self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Span,
+    Storage, Target, Time,
 };
+use keystead_checklist::Outcome;
 use keystead_server::{Config, snapshot};
 use keystead_supervisor::StopSignals;
 
@@ -24,6 +25,7 @@ use crate::scratch::with_scratch;
 use crate::service_log;
 use crate::terminal::report;
 use crate::timestamp::{self, ParsedTime};
+use crate::verdict::conclude;
 
 /// A restored state that is known only for a time this much before the wanted one is worth a
 /// warning.
@@ -39,8 +41,8 @@ pub enum Backup {
     #[command(after_help = "Example: keystead backup list s3://backups/production")]
     List(Location),
     /// Reads and replays the whole backup, and reports missing or damaged data
-    #[command(after_help = "Example: keystead backup verify s3://backups/production")]
-    Verify(ReadAccess),
+    #[command(after_help = "Example: keystead backup verify s3://backups/production --max-age 10m")]
+    Verify(Verify),
 }
 
 /// Where the backup is.
@@ -63,6 +65,17 @@ pub struct ReadAccess {
     /// A file with a private key for an encrypted backup, as age-keygen writes it. May be repeated
     #[arg(long, value_name = "FILE")]
     identity: Vec<PathBuf>,
+}
+
+/// What to verify.
+#[derive(Args)]
+pub struct Verify {
+    #[command(flatten)]
+    from: ReadAccess,
+    /// Also fail if the newest state is older than this. An idle cluster's backup stays current for
+    /// as long as its agent runs
+    #[arg(long, value_name = "DURATION", value_parser = positive)]
+    max_age: Option<Duration>,
 }
 
 /// Runs the backup agent, which stores a snapshot and then every change until it is stopped
@@ -133,8 +146,8 @@ impl Backup {
                 warn_of_uncopied(&listing.uncopied);
                 printer.print(&Response::Backup(&listing))
             }
-            Backup::Verify(from) => {
-                with_scratch(async |scratch| verify(&from, printer, scratch).await).await
+            Backup::Verify(verify) => {
+                with_scratch(async |scratch| verify.run(printer, scratch).await).await
             }
         }
     }
@@ -244,29 +257,54 @@ async fn replay(location: &Location, request: backup::Request) -> Result<backup:
     Ok(restored)
 }
 
-async fn verify(from: &ReadAccess, printer: Printer, scratch: &Path) -> Result<()> {
-    let identities = Identities::read(&from.identity)?;
-    let verified = backup::verify(&from.location.open()?, identities, scratch.to_owned()).await?;
-    let listing = &verified.listing;
-    printer.print(&Response::Backup(listing))?;
-    warn_of_uncopied(&listing.uncopied);
-    if listing.problems.is_empty() {
-        let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
-        let chunks = verified.chunks;
-        let verdict = if listing.uncopied.is_empty() {
-            "intact"
-        } else {
-            "otherwise intact"
+impl Verify {
+    async fn run(self, printer: Printer, scratch: &Path) -> Result<()> {
+        let identities = Identities::read(&self.from.identity)?;
+        let storage = self.from.location.open()?;
+        // The listing is as old as the verification, which may take long.
+        let began = Time::from(Timestamp::now());
+        let mut verified = backup::verify(&storage, identities, scratch.to_owned()).await?;
+        let listing = &verified.listing;
+        printer.print(&Response::Backup(listing))?;
+        warn_of_uncopied(&listing.uncopied);
+        if !listing.problems.is_empty() {
+            for problem in &listing.problems {
+                CommandError::new(Exit::Error, problem.to_string()).report(&[]);
+            }
+            return Err(CommandError::already_reported());
+        }
+
+        if let Some(limit) = self.max_age {
+            let outcome = check_age(listing.spans.last(), began, limit);
+            verified.checklist.record("--max-age".to_owned(), outcome);
+        }
+        conclude(
+            &verified.checklist,
+            "the backup has failed its verification",
+        )?;
+        let (snapshots, chunks) = (verified.snapshots, verified.chunks);
+        let verdict = match listing.uncopied.is_empty() {
+            true => "intact",
+            false => "otherwise intact",
         };
         anstream::eprintln!(
             "The backup is {verdict}. Snapshots checked: {snapshots}, chunks replayed: {chunks}"
         );
-        return Ok(());
+        Ok(())
     }
-    for problem in &listing.problems {
-        CommandError::new(Exit::Error, problem.to_string()).report(&[]);
+}
+
+/// `newest` is the span from which a restore takes the newest state.
+fn check_age(newest: Option<&Span>, now: Time, limit: Duration) -> Outcome {
+    let Some(Span { last, .. }) = newest else {
+        return Outcome::Failed("no state can be restored".to_owned());
+    };
+    let age = now.since(last.time);
+    if age <= limit {
+        return Outcome::Confirmed;
     }
-    Err(CommandError::already_reported())
+    let age = keystead_duration::format(Duration::from_secs(age.as_secs()));
+    Outcome::Failed(format!("the newest state is {age} old: {last}"))
 }
 
 fn has_peers(config: &Config) -> bool {

@@ -97,6 +97,9 @@ pub enum Error {
     /// The address for metrics cannot be used.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, io::Error),
+    /// The backup agent could not read the source's last changes. The text is the cause.
+    #[error("the backup may lack the last changes, because they could not be read: {0}")]
+    Unread(String),
     /// The backup agent was stopped before it could store everything that it had read.
     #[error("stopped before the last changes were stored")]
     Unfinished,
@@ -192,6 +195,10 @@ impl From<object_store::Error> for Error {
 }
 
 impl Error {
+    pub(crate) fn unread_in_time() -> Error {
+        Error::Unread("the cluster or the storage did not respond in time".to_owned())
+    }
+
     /// Returns the problem if an object is missing or unusable, so that the reader can try another.
     /// Other errors stay errors.
     pub(crate) fn into_problem(self) -> Result<Problem, Error> {

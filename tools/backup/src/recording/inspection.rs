@@ -147,6 +147,18 @@ pub(super) fn is_restorable(coverage: Option<Coverage>) -> bool {
     coverage.is_some_and(|it| it.snapshot.is_some())
 }
 
+/// Fails unless a listing shows the objects that a restore of the state at `head` needs.
+pub(super) async fn require_restorable(
+    storage: &Storage,
+    dir: ChainDir,
+    head: Head,
+) -> Result<(), Error> {
+    match is_restorable(confirmed_coverage(storage, dir, head).await?) {
+        true => Ok(()),
+        false => Err(Error::Vanished(dir.to_string())),
+    }
+}
+
 /// Confirms a loss with a second listing, because another agent may have removed expired objects
 /// during the first.
 async fn confirmed_coverage(

@@ -41,6 +41,7 @@ use crate::storage::Storage;
 use crate::time::Time;
 use metrics::Metrics;
 use queue::{Queue, UploadState};
+use recorder::{FINAL_READ_TIMEOUT, Interruption};
 use snapshots::SnapshotFile;
 use start::{Origin, Start};
 
@@ -49,11 +50,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a stopped backup tries to store its last changes. Kubernetes kills a pod after 30
 /// seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
-/// How long a stopping agent reads the source's last changes.
-const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same before the agent switches to another primary or chain. It is short, because a former
-/// primary may be down.
-const FINAL_READ_TIMEOUT_ON_SWITCH: Duration = Duration::from_secs(2);
 /// The times of a chain never go back. If the clock is further behind them, a new chain begins with
 /// the right ones.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
@@ -98,12 +94,12 @@ struct Backup {
 }
 
 /// Backs up the primary among the client's endpoints until `stop` completes, and then stores the
-/// last changes.
+/// last changes. It succeeds only if all that the primary had by then can be restored.
 ///
 /// # Errors
 /// [`Error::Listen`]; at the start, a refusal by the cluster or the storage,
 /// [`Error::OtherCluster`], [`Error::OtherRecorder`] and [`Error::Encrypted`]; after `stop`,
-/// [`Error::Unfinished`]. Whatever was stored before can be restored.
+/// [`Error::Unread`], [`Error::Unfinished`] and [`Error::Vanished`]. Whatever was stored before can be restored.
 pub async fn run(
     client: Client,
     storage: Storage,
@@ -150,15 +146,19 @@ impl Backup {
         let mut is_first = true;
         loop {
             let next = Instant::now() + RETRY_PAUSE;
+            let overdue = async {
+                self.stopped().await;
+                sleep(FINAL_READ_TIMEOUT).await;
+            };
             let start = tokio::select! {
                 start = start::find(self, client, is_first) => start?,
-                () = self.stopped() => return Ok(()),
+                () = overdue => return Err(Error::unread_in_time()),
                 never = inspection::watch_earlier(self) => match never {},
             };
-            self.record_chain(start).await;
+            let stopped = self.record_chain(start).await;
             self.metrics.queued_bytes.set(0);
-            if *self.is_stopping.borrow() {
-                return Ok(());
+            if let Some(result) = stopped {
+                return result;
             }
             is_first = false;
             sleep_until(next).await;
@@ -166,8 +166,8 @@ impl Backup {
     }
 
     /// Returns when the feed has ended and all that it gave is stored, or when the chain is given
-    /// up.
-    async fn record_chain(&self, start: Start) {
+    /// up. `None` if the agent must continue with another chain or primary, even if it is stopping.
+    async fn record_chain(&self, start: Start) -> Option<Result<(), Error>> {
         let (place, source) = (start.place, &start.primary.source);
         let queue = Queue::new(place.dir, place.label, place.head, start.run_time);
         let first = match place.origin {
@@ -179,43 +179,50 @@ impl Backup {
                 None
             }
         };
+        let mut read = None;
         let recording = async {
             let until = self.interruption(&queue, &start.poller, &start.primary);
-            recorder::record(self, &queue, source, place.feed, place.opened, until).await;
+            read = recorder::record(self, &queue, source, place.feed, place.opened, until).await;
             queue.close();
         };
         let take_snapshot = async || Ok(SnapshotFile::take(source).await?.0);
-        self.store_chain(&queue, recording, first, take_snapshot)
-            .await;
+        let storing = self.store_chain(&queue, recording, first, take_snapshot);
+        let is_stored = storing.await;
+        let (head, is_outdated) = queue.read(|state| (state.stored.head, state.is_outdated));
+        match read? {
+            Ok(()) if !is_stored || is_outdated => None,
+            Ok(()) => Some(inspection::require_restorable(&self.storage, queue.dir, head).await),
+            Err(error) => Some(Err(error)),
+        }
     }
 
     /// Does all work on the storage, while `recording` fills the queue and finally closes it.
+    /// Returns false if the chain was given up before that.
     async fn store_chain(
         &self,
         queue: &Queue,
         recording: impl Future<Output = ()>,
         first: Option<SnapshotFile>,
         take_snapshot: impl AsyncFn() -> Result<SnapshotFile, Error>,
-    ) {
+    ) -> bool {
         let (collector, merging) = merger::start(self, queue);
         let uploading = uploader::upload(self, queue, collector);
         let storing = async { tokio::join!(recording, uploading, merging) };
         tokio::select! {
-            _ = storing => {}
-            () = inspection::watch(self, queue) => {}
+            _ = storing => true,
+            () = inspection::watch(self, queue) => false,
             never = snapshots::keep(self, queue, first, take_snapshot) => match never {},
             never = retention::apply(self, queue) => match never {},
         }
     }
 
-    /// Waits for a shutdown, a backward clock jump or a change of the primary. Returns the timeout
-    /// for the final read.
+    /// Waits for a shutdown, a backward clock jump or a change of the primary.
     async fn interruption(
         &self,
         queue: &Queue,
         poller: &RolePoller,
         primary: &Primary,
-    ) -> Duration {
+    ) -> Interruption {
         let is_ahead = |state: &UploadState| is_ahead_of_clock(&state.received().head);
         let moved = async {
             tokio::select! {
@@ -224,14 +231,14 @@ impl Backup {
             }
         };
         tokio::select! {
-            () = self.stopped() => return FINAL_READ_TIMEOUT,
+            () = self.stopped() => return Interruption::Stop,
             () = queue.wait_until(is_ahead) => tracing::warn!("the system clock moved backwards, so a new chain begins"),
             () = moved => {
                 tracing::info!("the endpoints or their roles have changed");
                 queue.set_outdated();
             }
         }
-        FINAL_READ_TIMEOUT_ON_SWITCH
+        Interruption::Switch
     }
 
     /// Whether periodic work slows down: the source is idle, and a bucket charges for each request.

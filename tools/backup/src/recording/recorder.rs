@@ -10,35 +10,62 @@ use tokio::time::{Instant, timeout};
 
 use super::Backup;
 use super::queue::{Queue, UploadState, checked};
+use crate::error::Error;
 
+/// How long a stopping agent reads the source's last changes.
+pub(super) const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same before the agent switches to another primary or chain. It is short, because a former
+/// primary may be down.
+const FINAL_READ_TIMEOUT_ON_SWITCH: Duration = Duration::from_secs(2);
 /// A feed that was not read for this long is reopened. Its buffered batches would make the backup's
 /// lag look too small.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 /// Enough to pass two members that are down, without delaying the stop for long if all are.
 const CATCH_UP_RETRIES: usize = 2;
 
-/// When `until` completes, the source's last changes are read for at most the time that it returns.
+/// Why the recording of a chain is interrupted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interruption {
+    /// The agent stops.
+    Stop,
+    /// The agent switches to another primary or chain.
+    Switch,
+}
+
+/// Reads until the interruption, and then reads the source's last changes. Only after a stop, it
+/// returns whether the queue has them all.
 pub(super) async fn record(
     backup: &Backup,
     queue: &Queue,
     source: &Source,
     feed: Feed,
     opened: Instant,
-    until: impl Future<Output = Duration>,
-) {
+    until: impl Future<Output = Interruption>,
+) -> Option<Result<(), Error>> {
     let mut recorder = Recorder {
         backup,
         queue,
         source,
         feed,
     };
-    let limit = tokio::select! {
-        () = recorder.follow(opened) => return,
-        limit = until => limit,
+    let interruption = tokio::select! {
+        () = recorder.follow(opened) => return None,
+        interruption = until => interruption,
     };
-    if timeout(limit, recorder.catch_up()).await.is_err() {
-        tracing::warn!("the cluster did not send its last changes in time");
+    let limit = match interruption {
+        Interruption::Stop => FINAL_READ_TIMEOUT,
+        Interruption::Switch => FINAL_READ_TIMEOUT_ON_SWITCH,
+    };
+    let read = match timeout(limit, recorder.catch_up()).await {
+        Ok(read) => read.map_err(|error| Error::Unread(error.to_string())),
+        Err(_) => Err(Error::unread_in_time()),
+    };
+    match (interruption, read) {
+        (Interruption::Stop, read) => return Some(read),
+        (Interruption::Switch, Ok(())) => {}
+        (Interruption::Switch, Err(error)) => tracing::warn!(%error, "the chain ends"),
     }
+    None
 }
 
 struct Recorder<'a> {
@@ -78,7 +105,7 @@ impl Recorder<'_> {
     }
 
     /// Reads everything that the source had when this was called.
-    async fn catch_up(&mut self) {
+    async fn catch_up(&mut self) -> Result<(), FeedError> {
         let mut read = self.reopen().await;
         let (mut goal, mut failures) = (None, 0);
         loop {
@@ -88,11 +115,11 @@ impl Recorder<'_> {
                     let is_last = keystead_feed::end(&batch).position >= goal;
                     self.queue.push(batch);
                     if is_last {
-                        return;
+                        return Ok(());
                     }
                 }
                 Err(FeedError::Unreachable(_)) if failures < CATCH_UP_RETRIES => failures += 1,
-                Err(error) => return tracing::warn!(%error, "cannot read the last changes"),
+                Err(error) => return Err(error),
             }
             self.queue.wait_until(UploadState::has_room).await;
             read = self.next().await;

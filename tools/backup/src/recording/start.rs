@@ -50,7 +50,7 @@ pub(super) enum Origin {
 }
 
 /// Tries until it succeeds. When the backup agent has just started, a refusal is an error in its
-/// configuration and is returned.
+/// configuration and is returned. So is any failure of an agent that is stopping.
 pub(super) async fn find(backup: &Backup, client: &Client, is_first: bool) -> Result<Start, Error> {
     loop {
         let error = match try_to_find(backup, client, is_first).await {
@@ -71,6 +71,9 @@ pub(super) async fn find(backup: &Backup, client: &Client, is_first: bool) -> Re
         };
         if is_refused && is_first {
             return Err(error);
+        }
+        if *backup.is_stopping.borrow() {
+            return Err(Error::Unread(error.to_string()));
         }
         backup.failed("start the backup", &error).await;
         if let Error::Feed(FeedError::Save(_) | FeedError::File(_)) | Error::OtherRecorder(_) =

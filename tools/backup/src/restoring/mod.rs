@@ -1,6 +1,7 @@
 //! Reads a backup: `target` chooses a span, `replayer` replays it, and `restore` and `verify` are
 //! the two commands. `state` serves `keystead undo`.
 
+mod removals;
 mod replayer;
 mod restore;
 mod state;

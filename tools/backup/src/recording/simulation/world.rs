@@ -103,7 +103,9 @@ impl World {
     pub(super) async fn assert_intact(&self) {
         let (identities, scratch) = (self.identities.clone(), self.scratch.path().into());
         let verified = verify(&self.storage, identities, scratch).await;
-        assert_eq!(verified.expect("a result").listing.problems, []);
+        let verified = verified.expect("a result");
+        assert_eq!(verified.listing.problems, []);
+        verified.checklist.verdict().expect("all is confirmed");
         self.assert_restores(Target::Newest, self.source.revision())
             .await;
     }
