@@ -18,6 +18,7 @@ pub use crate::engine::channel::Pacer;
 pub use crate::engine::channel::http1::HttpDialler;
 use crate::engine::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
 use crate::engine::watch::cancel_reason::reason;
+pub use crate::maintenance::snapshot::TrailingDigest;
 use crate::maintenance::snapshot::{SavedSnapshot, Snapshot, SnapshotProgress};
 use crate::types::backoff::ATTEMPTS;
 use crate::types::error::{Error, Kind, Result};

@@ -226,16 +226,20 @@ fn write(path: &Path, mut parts: mpsc::Receiver<Part>) -> Result<(u64, [u8; DIGE
     Ok((size_bytes, digest))
 }
 
-/// Hashes everything except the last 32 bytes, which hold the expected digest.
+/// Verifies a snapshot while it arrives. It hashes everything except the last 32 bytes, which hold the
+/// expected digest.
 #[derive(Default)]
-struct TrailingDigest {
+pub struct TrailingDigest {
     hash: Sha256,
     tail: Vec<u8>,
     size_bytes: u64,
 }
 
+debug_fields!(TrailingDigest, |it| size_bytes: it.size_bytes);
+
 impl TrailingDigest {
-    fn push(&mut self, part: &[u8]) {
+    /// Adds the next part.
+    pub fn push(&mut self, part: &[u8]) {
         self.size_bytes += part.len() as u64;
         self.tail.extend_from_slice(part);
         let hashable = self.tail.len().saturating_sub(DIGEST_BYTES);
@@ -243,7 +247,11 @@ impl TrailingDigest {
         self.tail.drain(..hashable);
     }
 
-    fn finish(self) -> Result<[u8; DIGEST_BYTES]> {
+    /// Returns the digest after the last part.
+    ///
+    /// # Errors
+    /// `Corrupt`: the data does not match it.
+    pub fn finish(self) -> Result<[u8; DIGEST_BYTES]> {
         let digest: [u8; DIGEST_BYTES] = self.hash.finalize().into();
         if self.tail == digest {
             return Ok(digest);

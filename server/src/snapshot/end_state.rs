@@ -37,6 +37,21 @@ pub fn read_end_state(path: &Path) -> Result<EndState, FileError> {
     read(path, i64::MAX).map_err(|problem| problem.of(path))
 }
 
+/// The store's revision in a snapshot file. Blocks, but reads none of the earlier rows.
+///
+/// # Errors
+/// Those of [`read_end_state`].
+pub fn read_revision(path: &Path) -> Result<i64, FileError> {
+    let read = || {
+        let buckets = SourceFile::open(path, &Progress::default())?.buckets;
+        let facts = buckets.facts()?;
+        // A compaction up to the last revision may have removed its rows.
+        let compacted = facts.scheduled_compaction.max(facts.finished_compaction);
+        Ok(buckets.last_revision()?.max(compacted).unwrap_or(1).max(1))
+    };
+    read().map_err(|problem: FileProblem| problem.of(path))
+}
+
 /// The changes of keys at one revision of a snapshot file. `None` if a compaction may have removed
 /// some. Blocks.
 ///

@@ -39,7 +39,7 @@ mod unlinked_file;
 pub(crate) use adopt::adopt;
 pub use buckets::Origin;
 pub(crate) use difference::{Difference, DifferenceError};
-pub use end_state::{EndState, read_end_state, rows_at};
+pub use end_state::{EndState, read_end_state, read_revision, rows_at};
 pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};

@@ -56,7 +56,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (EtcdctlJson, "member update LEARNER --peer-urls http://127.0.0.1:2"), (Failure, "member promote LEARNER"),
     (Failure, "move-leader LEARNER"), (EtcdctlJson, "member remove LEARNER"),
     (EtcdctlText, "snapshot save saved"), (EtcdctlJson, "snapshot status saved"), (EtcdctlJson, "hashkv saved"),
-    (Nothing, "snapshot restore saved --data-dir restored"), (Log, "backup run another"), (Json, "backup list backup"),
+    (Json, "snapshot verify saved"), (Nothing, "snapshot restore saved --data-dir restored"), (Log, "backup run another"), (Json, "backup list backup"),
     (Json, "backup verify backup"), (Nothing, "backup restore backup --data-dir replayed"), (Failure, "recover --data-dir replayed"),
     (Json, "init cluster 127.0.0.1:1"), (Json, "cert list cluster"), (Json, "cert renew cluster"),
     (Json, "cert relocate cluster m1=localhost:4379"),

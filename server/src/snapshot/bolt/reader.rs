@@ -144,6 +144,28 @@ impl Reader {
         }
     }
 
+    /// Like [`Reader::walk`], for only the entries of the bucket's last leaf.
+    ///
+    /// # Errors
+    /// Those of [`Reader::walk`].
+    pub fn walk_last_leaf<E: From<Damage>>(
+        &self,
+        bucket: &Bucket,
+        each: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Bucket::Root(mut id) = *bucket else {
+            return self.walk(bucket, each);
+        };
+        for _ in 0..MAX_DEPTH {
+            let page = self.read(id)?;
+            match (page.flags(), page.count().checked_sub(1)) {
+                (BRANCH, Some(last)) => id = page.child(last),
+                _ => break,
+            }
+        }
+        self.walk(&Bucket::Root(id), each)
+    }
+
     /// Walks a page and the pages below it. `last` is the key before, so that every key must be
     /// greater.
     fn walk_page<E: From<Damage>>(

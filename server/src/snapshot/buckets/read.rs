@@ -76,6 +76,21 @@ impl Buckets {
         })
     }
 
+    /// The revision of the last row, if there is one. It reads only a few pages.
+    ///
+    /// # Errors
+    /// Those of [`Buckets::rows`].
+    pub fn last_revision(&self) -> Result<Option<i64>, FileProblem> {
+        let mut last = None;
+        if let Some((_, rows)) = self.all.iter().find(|(name, _)| name == bucket::KEY) {
+            self.reader.walk_last_leaf(rows, |key, payload| {
+                last = Some(FileRow::read(key, payload)?.revision.main);
+                Ok::<_, FileProblem>(())
+            })?;
+        }
+        Ok(last)
+    }
+
     /// Whether the file has the times and authors of its revisions.
     pub fn has_stamps(&self) -> bool {
         self.names().any(|name| name == bucket::STAMPS)

@@ -1,20 +1,22 @@
-//! `snapshot`: saves a member's data to a file, and restores members from one. `status` and
-//! `restore` work on files without any server, as in etcdutl.
+//! `snapshot`: saves a member's data to a file, and restores members from one. `status`, `verify`
+//! and `restore` work on files without any server, as in etcdutl.
+
+mod save;
+mod source;
 
 use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use keystead_client::{Snapshot as Download, SnapshotProgress, relay};
 use keystead_config::{parse_urls, read_config_file, read_environment};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Bump, Progress, RestoreError, Restored};
 use keystead_server::{BootstrapError, Config, RestoreGuard, offline, snapshot};
+use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
@@ -23,13 +25,9 @@ use crate::etcdutl_texts::{digest_error, log_restore};
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::response::Response;
-use crate::progress_bar::{bytes_bar, with_bar};
+use crate::progress_bar::with_bar;
 use crate::scratch::{interruptible, with_scratch};
-use crate::terminal::report;
 
-/// The default time limit for the next part of the snapshot. The server may need a while to prepare
-/// the first one.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The file name that means stdout or stdin.
 const STREAM: &str = "-";
 
@@ -39,7 +37,7 @@ const STREAM: &str = "-";
 pub enum Snapshot {
     /// Saves a snapshot to a file, from which Keystead and etcd can be restored
     #[command(
-        after_help = "Example: keystead snapshot save /backup/$(date +%F).db && keystead snapshot status /backup/$(date +%F).db"
+        after_help = "Example: keystead snapshot save /backup/$(date +%F).db && keystead snapshot verify /backup/$(date +%F).db"
     )]
     Save {
         /// Name of the file, or - for stdout. The file appears only when the snapshot is complete
@@ -50,6 +48,7 @@ pub enum Snapshot {
         allow_damaged: bool,
     },
     Status(Status),
+    Verify(Verify),
     Restore(Box<Restore>),
 }
 
@@ -60,6 +59,14 @@ pub struct Status {
     /// Name of the file, - for stdin, or the data directory of an etcd member
     #[arg(value_name = "FILE", num_args = 0..)]
     args: Vec<String>,
+}
+
+/// Checks a snapshot file as strictly as a restore does. Needs space for the data in TMPDIR
+#[derive(Args)]
+#[command(after_help = "Example: keystead snapshot verify backup.db")]
+pub struct Verify {
+    /// Name of the file, or - for stdin
+    file: String,
 }
 
 /// Creates the data directory of a member of a new cluster from a snapshot file
@@ -143,90 +150,20 @@ impl Snapshot {
             Snapshot::Save {
                 args,
                 allow_damaged,
-            } => save(&args, allow_damaged, Context::new(globals).await?).await,
+            } => save::save(&args, allow_damaged, Context::new(globals).await?).await,
             Snapshot::Status(status) => {
                 status
+                    .run(Printer::new(&globals.write_out, globals.hex)?)
+                    .await
+            }
+            Snapshot::Verify(verify) => {
+                verify
                     .run(Printer::new(&globals.write_out, globals.hex)?)
                     .await
             }
             Snapshot::Restore(restore) => restore.run(program).await,
         }
     }
-}
-
-async fn save(args: &[String], allow_damaged: bool, context: Context) -> Result<()> {
-    let [path] = args else {
-        return Err(CommandError::arguments(
-            "snapshot save expects one argument <filename>",
-        ));
-    };
-    if path == STREAM && io::stdout().is_terminal() {
-        return Err(terminal_error("stdout"));
-    }
-    if context.has_profile_endpoints {
-        // A linearizable read leaves the client connected to a member that is current.
-        context.client.members().await?;
-    } else if context.endpoints.len() != 1 {
-        let endpoints = context.endpoints.join(" ");
-        let message =
-            format!("snapshot must be requested to one selected node, not multiple [{endpoints}]");
-        return Err(CommandError::new(Exit::Interrupted, message));
-    }
-    let bar = bytes_bar();
-    let client = context
-        .client
-        .with_deadline(context.explicit_timeout.unwrap_or(IDLE_TIMEOUT));
-    let show = |progress: SnapshotProgress| {
-        bar.set_length(progress.received_bytes + progress.remaining_bytes);
-        bar.set_position(progress.received_bytes);
-    };
-    let saving = async {
-        let snapshot = match allow_damaged {
-            true => relay::salvage(&client).await?,
-            false => client.snapshot().await?,
-        };
-        match path.as_str() {
-            STREAM => save_to_stdout(snapshot, show).await.map(|()| None),
-            _ => Ok(Some(relay::save(snapshot, path.as_ref(), show).await?)),
-        }
-    };
-    let limit = context.explicit_timeout.unwrap_or(Duration::MAX);
-    let saved = match tokio::time::timeout(limit, saving).await {
-        Ok(saved) => saved.map_err(|error| error.exit(Exit::Interrupted)),
-        Err(_) => {
-            let message = "the snapshot was not complete within --command-timeout";
-            Err(CommandError::new(Exit::Interrupted, message))
-        }
-    };
-    bar.finish_and_clear();
-    let saved = saved?;
-    if allow_damaged {
-        report(
-            "Warning: the snapshot was not checked for completeness. It may lack data, or have outdated data.",
-        );
-    }
-    let Some(saved) = saved else {
-        return Ok(());
-    };
-    context
-        .printer
-        .etcdctl_line(&format!("Snapshot saved at {path}"))?;
-    if saved.version.is_empty() {
-        return Ok(());
-    }
-    context
-        .printer
-        .etcdctl_line(&format!("Server version {}", saved.version))
-}
-
-/// Needs no temporary file, because a member's container has no space for one.
-async fn save_to_stdout(mut snapshot: Download, show: impl Fn(SnapshotProgress)) -> Result<()> {
-    while let Some(chunk) = snapshot.next().await? {
-        show(snapshot.progress());
-        // A slow reader must not block the thread that responds to the connection's pings.
-        blocking(move || io::stdout().write_all(&chunk)).await?;
-    }
-    Ok(io::stdout().flush()?)
 }
 
 impl Status {
@@ -239,6 +176,30 @@ impl Status {
         with_input(snapshot_file(path)?, async |path| {
             let status = with_bar(move |progress| snapshot::status(&path, progress)).await?;
             printer.print(&Response::FileStatus(&status))
+        })
+        .await
+    }
+}
+
+impl Verify {
+    /// Restores a member in a temporary directory, so that no check of a restore can be missing.
+    async fn run(self, printer: Printer) -> Result<()> {
+        let restore = async |file, data_dir| {
+            let config = Config {
+                data_dir,
+                ..Config::default()
+            };
+            let what = snapshot::Restore {
+                file,
+                ..snapshot::Restore::default()
+            };
+            let restoring = with_bar(move |progress| snapshot::restore(&config, &what, progress));
+            let Restored { keys, revision, .. } = restoring.await?;
+            let text = format!("The snapshot can be restored. Keys: {keys}, revision: {revision}");
+            printer.text_or_json(&text, &json!({ "keys": keys, "revision": revision }))
+        };
+        with_input(snapshot_file(&self.file)?, async |file| {
+            with_scratch(async |scratch| restore(file, scratch.join("member")).await).await
         })
         .await
     }
