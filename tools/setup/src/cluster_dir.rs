@@ -12,6 +12,7 @@ use crate::ca::{CertificateAuthority, Subject, Usage, random_id};
 use crate::configuration::{self, CONFIGURATION, Configuration, InitialCluster, SETTINGS, SITE};
 use crate::error::{Error, Result};
 use crate::files::{self, Contents};
+use crate::first_keys;
 use crate::host::{ADMIN, AUTHORITY, Host, REMOVED};
 
 pub(crate) const CLIENT_CA: &str = profile::AUTHORITY;
@@ -80,8 +81,11 @@ impl ClusterDir {
             settings: format!("{SETTINGS}initial-cluster-token: keystead-{id}\n"),
         };
         let endpoints = Vec::from_iter(hosts.iter().map(Host::client_url));
+        let mut authority = dir.authorities();
+        let holders = members.iter().map(|it| it.name.as_str()).chain([ROOT]);
+        authority.push(first_keys::initial(holders, generation));
         let mut dirs = vec![
-            (path.join(AUTHORITY), dir.authorities()),
+            (path.join(AUTHORITY), authority),
             (
                 ClusterDir::admin(path),
                 dir.profile(Subject::new(ROOT, generation), &endpoints, validity)?,
@@ -131,8 +135,12 @@ impl ClusterDir {
 
     /// The directories in this one that contain `file`.
     pub(crate) fn dirs_with(&self, file: &str) -> Result<Vec<PathBuf>> {
-        let mut dirs = files::entries(&self.path)?;
-        dirs.retain(|dir| dir.join(file).exists());
+        let mut dirs = Vec::new();
+        for dir in files::entries(&self.path)? {
+            if files::exists(&dir.join(file))? {
+                dirs.push(dir);
+            }
+        }
         Ok(dirs)
     }
 

@@ -73,7 +73,7 @@ impl Configuration {
         let dropped = OWN_KEYS.into_iter().chain([FORCE_NEW_CLUSTER, "---"]);
         let settings = edited(&text, &Vec::from_iter(dropped.map(|key| (key, None))));
         let site = member_dir.join(SITE);
-        let site = match site.exists() {
+        let site = match files::exists(&site)? {
             true => files::read(&site)?.trim().to_owned(),
             false => ADMIN.to_owned(),
         };

@@ -153,6 +153,12 @@ pub enum Error {
          `keystead cert renew --new-keys` for it first"
     )]
     NoGeneration(String),
+    /// The superseded keys of a holder are to be revoked, and it has only ever had one key.
+    #[error(
+        "{0} has no superseded key, so nothing was revoked, and its only key stays valid; run \
+         `keystead cert renew --new-keys` for it first"
+    )]
+    NothingSuperseded(String),
     /// A step of a CA rotation is out of order. The text says what must come first.
     #[error("this step of the CA rotation is out of order: {0}")]
     RotationOrder(&'static str),

@@ -79,6 +79,15 @@ pub(crate) fn refuse_existing(path: &Path) -> Result<()> {
     }
 }
 
+/// Unlike [`Path::exists`], it fails for a path that cannot be examined. A certificate that is skipped
+/// for that reason would be neither renewed nor revoked.
+pub(crate) fn exists(path: &Path) -> Result<bool> {
+    match path.try_exists() {
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => Ok(false),
+        exists => exists.map_err(Error::at(path)),
+    }
+}
+
 pub(crate) fn read(file: &Path) -> Result<String> {
     keystead_client::text_file::read(file).map_err(Error::at(file))
 }

@@ -124,6 +124,7 @@ impl ClusterDir {
         if let Some(dir) = old_dir {
             self.put_away(dir)?;
         }
+        self.record_first_key(&new.name, generation)?;
         files::create_private_dir(&new.dir, &contents)?;
         if let Some(primary) = &joining.primary {
             updated.extend(self.link_sites(primary, validity).await?);
@@ -174,8 +175,8 @@ impl ClusterDir {
             .iter()
             .position(|it| it.name() == name || has_id(it));
         let is_put_away = checked_name(name).is_ok()
-            && self.path.join(REMOVED).join(name).exists()
-            && !self.path.join(name).exists();
+            && files::exists(&self.path.join(REMOVED).join(name))?
+            && !files::exists(&self.path.join(name))?;
         match position {
             None if !is_put_away => Err(Error::NoMember(name.to_owned())),
             position => Ok(position.map(|position| members.remove(position))),

@@ -52,7 +52,7 @@ impl ClusterDir {
             if let Some(host) = moves.get(&name_of(dir)) {
                 entries.extend(address_entries(host));
             }
-            if is_linked(dir) {
+            if is_linked(dir)? {
                 entries.extend(source_entries(&self.endpoints_except(&old.site)?));
             }
             if configuration::edit(dir, &entries)? {

@@ -95,7 +95,7 @@ impl ClusterDir {
         let mut renewed = Vec::new();
         for (name, usage, kind, bundle) in ISSUED {
             let (file, issuer) = (dir.join(name), self.authority(kind));
-            if !file.exists() {
+            if !files::exists(&file)? {
                 continue;
             }
             let old = holder(&file)?;

@@ -4,10 +4,11 @@
 //! A restore brings back the revocations that its snapshot had. The copy lets the administrator
 //! send the later ones again.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
-use keystead_tls::{CaKind, Revocation, Revocations};
+use keystead_tls::{CaKind, Holder, Revocation, Revocations};
 
 use crate::ca::holder;
 use crate::cluster_dir::{ClusterDir, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, ROOT};
@@ -28,8 +29,28 @@ pub enum Revoked {
     Superseded,
 }
 
+/// The revocations that a cluster has acknowledged.
+pub struct Stored {
+    /// All that were requested.
+    pub revocations: Vec<Revocation>,
+    /// The holders for whom nothing has changed, because the cluster had their revocation already.
+    pub repeated: Vec<String>,
+}
+
+impl Stored {
+    /// Whether the member of a primary that `client` calls has applied all revocations.
+    ///
+    /// # Errors
+    /// [`Error::Cluster`].
+    pub async fn is_applied(&self, client: &Client) -> Result<bool> {
+        let applied = stored(client).await?;
+        let is_applied = |wanted| applied.iter().any(|it| it.includes(wanted));
+        Ok(self.revocations.iter().all(is_applied))
+    }
+}
+
 impl ClusterDir {
-    /// Revokes certificates of the members and users with these names. Returns the revocations.
+    /// Revokes certificates of the members and users with these names.
     ///
     /// # Errors
     /// All names are checked before the first is revoked. After [`Error::Cluster`], repeat the
@@ -39,12 +60,12 @@ impl ClusterDir {
         client: &Client,
         names: &[String],
         which: Revoked,
-    ) -> Result<Vec<Revocation>> {
+    ) -> Result<Stored> {
         let mut revocations = Vec::new();
         for name in names {
             revocations.push(self.revocation_of(client, name, which).await?);
             let file = self.path.join(name).join(REPLICATION_CERTIFICATE);
-            if file.exists() {
+            if files::exists(&file)? {
                 let it = holder(&file)?;
                 revocations.push(match which {
                     Revoked::Superseded => self.older_than(it.ca.kind, &it.name, it.generation),
@@ -56,10 +77,16 @@ impl ClusterDir {
                 });
             }
         }
+        let earlier = stored(client).await?;
         for revocation in &revocations {
             self.store(client, revocation).await?;
         }
-        Ok(revocations)
+        let is_repeated = |new: &&Revocation| earlier.iter().any(|it| it.includes(new));
+        let repeated = revocations.iter().filter(is_repeated);
+        Ok(Stored {
+            repeated: repeated.map(|it| it.name.clone()).collect(),
+            revocations,
+        })
     }
 
     /// The profiles of the sites are also those of root. Gives new keys to those that the recorded
@@ -78,7 +105,7 @@ impl ClusterDir {
         for site in self.sites()?.iter().filter(|it| *it != ADMIN) {
             let dir = self.path.join(site);
             let certificate = dir.join(profile::CERTIFICATE);
-            if certificate.exists() && holder(&certificate)?.generation < valid_from {
+            if files::exists(&certificate)? && holder(&certificate)?.generation < valid_from {
                 for (file, text) in self.renewed_files(&dir, &renewal)? {
                     files::replace(&file, &text)?;
                 }
@@ -88,16 +115,19 @@ impl ClusterDir {
         Ok(reissued)
     }
 
-    /// Sends all recorded revocations to the cluster again, and returns them.
+    /// Sends all recorded revocations to the cluster again.
     ///
     /// # Errors
     /// The record is damaged. After [`Error::Cluster`], repeat the call.
-    pub async fn revoke_again(&self, client: &Client) -> Result<Vec<Revocation>> {
+    pub async fn revoke_again(&self, client: &Client) -> Result<Stored> {
         let recorded = self.recorded()?;
         for revocation in &recorded {
             send(client, revocation).await?;
         }
-        Ok(recorded)
+        Ok(Stored {
+            revocations: recorded,
+            repeated: Vec::new(),
+        })
     }
 
     /// A generation for `name` that is above all `known` ones, and that no recorded revocation
@@ -151,14 +181,15 @@ impl ClusterDir {
             name => checked_name(name)?,
         };
         let dir = self.path.join(name);
-        let certificates = [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| dir.join(it));
-        let current = certificates.iter().find(|it| it.exists());
-        match (current.map(|file| holder(file)).transpose()?, which) {
+        match (holder_in(&dir)?, which) {
             (Some(it), _) if it.name == ROOT && it.ca.kind == CaKind::Clients && name != ADMIN => {
                 Err(Error::LastAdmin)
             }
             (Some(it), Revoked::Superseded) if it.generation == 0 => {
                 Err(Error::NoGeneration(name.to_owned()))
+            }
+            (Some(it), Revoked::Superseded) if self.has_first_key(&it)? => {
+                Err(Error::NothingSuperseded(name.to_owned()))
             }
             (Some(it), Revoked::Superseded) => {
                 Ok(self.older_than(it.ca.kind, &it.name, it.generation))
@@ -182,7 +213,7 @@ impl ClusterDir {
         if client.users().await?.users.iter().any(|it| it == name) {
             Ok(CaKind::Clients)
         } else if members.iter().any(|it| it.name == name)
-            || self.path.join(REMOVED).join(name).exists()
+            || files::exists(&self.path.join(REMOVED).join(name))?
         {
             Ok(CaKind::Members)
         } else {
@@ -209,15 +240,28 @@ impl ClusterDir {
     }
 }
 
+/// The member or user whose certificate is in `dir`.
+fn holder_in(dir: &Path) -> Result<Option<Holder>> {
+    for file in [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| dir.join(it)) {
+        if files::exists(&file)? {
+            return holder(&file).map(Some);
+        }
+    }
+    Ok(None)
+}
+
 /// The revocations that are recorded in the cluster directory `dir`, or in the one that contains
 /// it.
 pub(crate) fn recorded_for(dir: &Path) -> Result<Revocations> {
     let revocations = Revocations::default();
     let authorities = [dir.join(AUTHORITY), dir.join("..").join(AUTHORITY)];
-    // The user of a profile may have no access to the CAs.
-    let mut records = authorities.iter().map(|it| it.join(RECORD));
-    if let Some(record) = records.find(|it| it.exists()) {
-        revocations.replace(read_record(&record)?);
+    for record in authorities.map(|it| it.join(RECORD)) {
+        // The user of a profile may have no access to the CAs.
+        let is_foreign = |error: io::Error| error.kind() == io::ErrorKind::PermissionDenied;
+        if !record.try_exists().is_err_and(is_foreign) && files::exists(&record)? {
+            revocations.replace(read_record(&record)?);
+            break;
+        }
     }
     Ok(revocations)
 }

@@ -60,13 +60,12 @@ impl ClusterDir {
     }
 
     fn prepare(&self, cas: &[CaFiles]) -> Result<()> {
-        if cas
-            .iter()
-            .any(|ca| self.trusts_two(ca) && !ca.next_key.exists())
-        {
-            return Err(Error::RotationOrder(
-                "an earlier rotation is under way; complete it with `switch` and `finish`",
-            ));
+        for ca in cas {
+            if self.trusts_two(ca) && !files::exists(&ca.next_key)? {
+                return Err(Error::RotationOrder(
+                    "an earlier rotation is under way; complete it with `switch` and `finish`",
+                ));
+            }
         }
         // A key without a certificate in the bundle is left from an interrupted step, and is
         // replaced.
@@ -89,7 +88,10 @@ impl ClusterDir {
                 "run `prepare` first, and copy its files",
             ));
         }
-        for ca in cas.iter().filter(|ca| ca.next_key.exists()) {
+        for ca in cas {
+            if !files::exists(&ca.next_key)? {
+                continue;
+            }
             // The old key must not be lost to an unusable one.
             CertificateAuthority::read(&ca.bundle, &ca.next_key)?;
             files::move_into(&ca.next_key, &ca.key)?;
@@ -98,11 +100,14 @@ impl ClusterDir {
     }
 
     fn finish(&self, cas: &[CaFiles]) -> Result<()> {
-        let mut is_switched = cas.iter().all(|ca| !ca.next_key.exists());
+        let mut is_switched = true;
+        for ca in cas {
+            is_switched &= !files::exists(&ca.next_key)?;
+        }
         for dir in self.holders()? {
             for (name, _, kind, _) in ISSUED {
                 let file = dir.join(name);
-                is_switched &= !file.exists() || self.authority(kind).has_signed(&file)?;
+                is_switched &= !files::exists(&file)? || self.authority(kind).has_signed(&file)?;
             }
         }
         if !is_switched {
@@ -124,7 +129,7 @@ impl ClusterDir {
         for dir in &dirs {
             for (name, _, kind, bundle) in ISSUED {
                 let (file, authority) = (dir.join(name), self.authority(kind));
-                if !file.exists() {
+                if !files::exists(&file)? {
                     continue;
                 }
                 if !authority.has_signed(&file)? {

@@ -53,7 +53,7 @@ impl ClusterDir {
     /// The profile or a member's configuration is unreadable.
     pub fn endpoints_of(&self, site: &str) -> Result<Vec<String>> {
         let profile = self.path.join(site);
-        if profile.exists() {
+        if files::exists(&profile)? {
             return Ok(ConnectOptions::from_profile(profile)?.endpoints);
         }
         let own = self
@@ -109,7 +109,7 @@ impl ClusterDir {
         let mut changed = Vec::new();
         for (dir, configuration) in self.members()? {
             let others = self.endpoints_except(&configuration.site)?;
-            let was_linked = is_linked(&dir);
+            let was_linked = is_linked(&dir)?;
             if others.is_empty() && !was_linked {
                 continue;
             }
@@ -134,7 +134,7 @@ impl ClusterDir {
     /// Revokes all certificates of a member that has left its cluster. Returns the first generation
     /// that stays valid.
     pub(crate) async fn revoke_member(&self, primary: &Client, name: &str) -> Result<u64> {
-        if is_linked(&self.path.join(name)) {
+        if is_linked(&self.path.join(name))? {
             self.delete_replication_user(primary, name).await?;
         }
         let earlier = self.of_all_certificates(primary, CaKind::Members, name, None);
@@ -182,8 +182,8 @@ impl ClusterDir {
 }
 
 /// Whether the member in `dir` has a certificate for the other sites.
-pub(crate) fn is_linked(dir: &Path) -> bool {
-    dir.join(REPLICATION_CERTIFICATE).exists()
+pub(crate) fn is_linked(dir: &Path) -> Result<bool> {
+    files::exists(&dir.join(REPLICATION_CERTIFICATE))
 }
 
 /// The entries of a configuration that follows the cluster at these endpoints. Without endpoints

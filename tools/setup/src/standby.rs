@@ -81,6 +81,7 @@ impl ClusterDir {
         let mut dirs = Vec::new();
         for member in &added {
             let generation = self.revoke_member(primary, &member.name).await?;
+            self.record_first_key(&member.name, generation)?;
             let contents = self.member(member, generation, &cluster, Some(model), validity)?;
             dirs.push((&member.dir, contents));
         }
@@ -89,7 +90,7 @@ impl ClusterDir {
         for (dir, contents) in dirs {
             files::create_private_dir(dir, &contents)?;
         }
-        if profile.exists() {
+        if files::exists(&profile)? {
             files::replace(
                 &profile.join(profile::ENDPOINTS),
                 &endpoints_file(&endpoints),
@@ -131,7 +132,7 @@ impl ClusterDir {
             // The other commands connect with this profile.
             let endpoints = endpoints_file(&self.endpoints_except(name)?);
             files::replace(&profile.join(profile::ENDPOINTS), &endpoints)?;
-        } else if profile.exists() {
+        } else if files::exists(&profile)? {
             self.put_away(&profile)?;
         }
         Ok(Changed {
@@ -146,13 +147,14 @@ impl ClusterDir {
             .members()?
             .into_iter()
             .partition(|(_, it)| it.site == site);
-        let has_own_source = |(dir, it): &&(PathBuf, Configuration)| {
-            it.source.as_ref().is_some_and(|source| !source.is_empty()) && !is_linked(dir)
-        };
-        match others.iter().find(has_own_source) {
-            Some((dir, _)) => Err(Error::OtherSource(dir.clone())),
-            None if others.is_empty() => Err(Error::LastSite(site.to_owned())),
-            None => Ok((own, others)),
+        for (dir, it) in &others {
+            if it.source.as_ref().is_some_and(|source| !source.is_empty()) && !is_linked(dir)? {
+                return Err(Error::OtherSource(dir.clone()));
+            }
+        }
+        match others.is_empty() {
+            true => Err(Error::LastSite(site.to_owned())),
+            false => Ok((own, others)),
         }
     }
 

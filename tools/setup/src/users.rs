@@ -40,7 +40,7 @@ impl ClusterDir {
         let validity = check_validity(user.validity)?;
         let dir = self.path.join(name);
         let own = format!("user-{name}");
-        if dir.join(profile::CERTIFICATE).exists()
+        if files::exists(&dir.join(profile::CERTIFICATE))?
             && let Ok(existing) = client.user(name).await
         {
             return Err(user_exists(name, &own, &existing.roles));
@@ -78,6 +78,7 @@ impl ClusterDir {
             let cluster = None;
             self.store(client, &Revocation { cluster, ..earlier })
                 .await?;
+            self.record_first_key(name, subject.generation)?;
         }
         if user.is_for_gateway {
             let password = format!("{:032x}", u128::from_le_bytes(random()?));

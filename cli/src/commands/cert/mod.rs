@@ -1,6 +1,8 @@
 //! `cert`: issues, renews, revokes and lists the certificates of users and members, in a directory
 //! created by `init`.
 
+mod revoke;
+
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +14,7 @@ use keystead_setup::{
     CONFIGURATION, Changed, ClusterDir, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked,
     RotationStep, certificates,
 };
-use keystead_status::{Report, Role, Status, split_brain};
+use keystead_status::{Role, Status, split_brain};
 use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -140,7 +142,8 @@ pub enum Cert {
         #[arg(long)]
         new_keys: bool,
     },
-    /// Revokes the certificates of users or members on all members, and closes their connections
+    /// Revokes the certificates of users or members on all members, and closes their connections.
+    /// Fails unless every site confirms it
     #[command(after_help = "Example: keystead cert revoke cluster worker")]
     Revoke {
         /// The directory created by `keystead init`
@@ -285,7 +288,7 @@ impl Cert {
                 } else {
                     Revoked::All
                 };
-                revoke(&directory, &names, which, force, globals, &printer).await
+                revoke::revoke(&directory, &names, which, force, globals, &printer).await
             }
             Cert::RotateCa { directory, step } => rotate(&directory, step, &printer),
             Cert::List { directory } => {
@@ -475,85 +478,6 @@ fn of_all_sites(directory: &ClusterDir, admin: &Client) -> Result<Client> {
     Ok(client_among(admin, endpoints)?)
 }
 
-async fn revoke(
-    path: &Path,
-    names: &[String],
-    which: Revoked,
-    force: bool,
-    globals: GlobalOptions,
-    printer: &Printer,
-) -> Result<()> {
-    let directory = ClusterDir::open(path)?;
-    let Context {
-        client,
-        mut options,
-        ..
-    } = administrator(path, globals).await?;
-    options.wait_for_server = false;
-    let client = of_all_sites(&directory, &client)?;
-    let (mut sites, mut clusters) = (directory.sites()?, Vec::new());
-    if sites.is_empty() {
-        sites.push(directory.site_of(None)?);
-    }
-    let prober = client.with_deadline(options.call.deadline);
-    let mut affected_sites = Vec::new();
-    for name in names
-        .iter()
-        .filter(|it| path.join(it).join(CONFIGURATION).exists())
-    {
-        affected_sites.push(directory.site_of(Some(name))?);
-    }
-    for site in &sites {
-        if sites.len() > 1 {
-            options.endpoints = directory.endpoints_of(site)?;
-        }
-        let cluster = Report::of(&options).await?.cluster;
-        // `--superseded` is checked too, because a member may not have its new key yet.
-        let is_allowed = force
-            || match &cluster {
-                Some(cluster) => cluster.has_quorum_without(names, &prober).await,
-                None => !affected_sites.contains(site),
-            };
-        if !is_allowed {
-            let message = "the other members do not form a quorum, so nothing was revoked; start those that are down, \
-                           give revoked ones their new keys, and revoke one member at a time, or add --force";
-            return Err(CommandError::new(Exit::Error, message));
-        }
-        clusters.extend(cluster);
-    }
-    let revocations = match names {
-        [] => directory.revoke_again(&client).await?,
-        names => directory.revoke(&client, names, which).await?,
-    };
-    for profile in directory.reissue_site_profiles()? {
-        report(&format!(
-            "The profile {} is also one of root, so it has a new key now. Copy it to where it is used.",
-            quoted(&profile)
-        ));
-    }
-    let mut members = clusters.iter().flat_map(|it| &it.members);
-    if let Some(old) = members.find(|it| it.ignores_revocations()) {
-        let message = format!(
-            "the revocation is stored, but the member {:?} runs a release that ignores it; upgrade all members",
-            old.name
-        );
-        return Err(CommandError::new(Exit::Error, message));
-    }
-    let (count, listed) = (revocations.len(), names.join(", "));
-    let text = match which {
-        _ if names.is_empty() => format!("The cluster has all recorded revocations: {count}."),
-        Revoked::All => format!(
-            "Revoked all certificates of {listed}. `keystead cert renew --new-keys` issues valid ones."
-        ),
-        Revoked::Superseded => format!(
-            "Revoked the earlier keys of {listed}. The keys in the directory {} stay valid.",
-            quoted(path)
-        ),
-    };
-    let json = json!({ "revoked": Vec::from_iter(revocations.iter().map(|it| &it.name)) });
-    printer.text_or_json(&text, &json)
-}
-
 fn rotate(path: &Path, step: Step, printer: &Printer) -> Result<()> {
     let (step, done, next) = match step {
         Step::Prepare => (
@@ -586,7 +510,7 @@ fn file_list(directories: &[PathBuf], pattern: &str) -> String {
 /// Connects with the directory's own profile, because the environment may name another cluster.
 async fn administrator(directory: &Path, mut globals: GlobalOptions) -> Result<Context> {
     let profile = ClusterDir::admin(directory);
-    if !profile.exists() {
+    if matches!(profile.try_exists(), Ok(false)) {
         return Err(Error::NoAdmin(profile).into());
     }
     globals.choose_profile(profile);
