@@ -27,6 +27,7 @@
 //! - `tools`: continuous backups and standbys.
 //! - `top`: who loads a cluster and what fills it, and what the log says about users.
 //! - `upgrade`: members of older and newer releases.
+//! - `verdicts`: commands report success only for what they have seen.
 
 mod bootstrap;
 mod bounds;
@@ -53,6 +54,7 @@ mod tls;
 mod tools;
 mod top;
 mod upgrade;
+mod verdicts;
 
 #[test]
 fn the_server_under_test_is_the_one_that_cargo_has_built_unless_another_is_chosen() {

@@ -19,7 +19,7 @@ pub(super) const NO_RESPONSE: &str = "no response";
 /// The first response to a call, or why there is none.
 pub(super) type Outcome = Result<Bytes, String>;
 
-pub(super) struct Caller {
+pub(crate) struct Caller {
     /// The error of a connection that failed.
     connection: Result<SendRequest<Bytes>, String>,
     token: Option<String>,
@@ -29,7 +29,7 @@ pub(super) struct Caller {
 
 impl Caller {
     /// Connects, and logs in if the profile has a password.
-    pub(super) async fn connect(profile: &Path, host: &str, limit: Duration) -> Caller {
+    pub(crate) async fn connect(profile: &Path, host: &str, limit: Duration) -> Caller {
         let options = ConnectOptions::from_profile(profile).expect("a profile");
         let connector = Connector::new(ConnectorSettings {
             trust: Trust::File(options.tls.ca.expect("a CA")),
@@ -93,7 +93,7 @@ impl Caller {
         }
     }
 
-    pub(super) async fn get(&self, path: &str) -> Outcome {
+    pub(crate) async fn get(&self, path: &str) -> Outcome {
         self.send(Request::get(format!("https://member{path}")), Bytes::new())
             .await
     }

@@ -2,7 +2,7 @@
 //! outputs.
 
 mod access;
-mod caller;
+pub(crate) mod caller;
 mod certificates;
 mod client_expiry;
 mod damaged_secrets;

@@ -1,6 +1,6 @@
 //! Backups and standbys.
 
-mod backup;
+pub(crate) mod backup;
 mod demoted;
 mod feed;
 mod standby;

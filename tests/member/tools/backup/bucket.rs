@@ -12,18 +12,19 @@ use std::time::Duration;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::Destination;
+use crate::verdicts::steps::{Fault, Steps};
 
 /// A slow link carries this much between two pauses.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
 #[derive(Clone)]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     pub address: SocketAddr,
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Default)]
-pub(super) struct State {
+pub(crate) struct State {
     pub objects: BTreeMap<String, Vec<u8>>,
     /// The pause after each chunk of a body.
     pub pause: Duration,
@@ -39,7 +40,12 @@ pub(super) struct State {
     pub throttles: (usize, &'static str),
     /// What the authorization of each request must contain.
     pub credential: &'static str,
+    /// The requests are these steps.
+    pub steps: Option<(Steps, StepName)>,
 }
+
+/// Names the step of a request, given its method and its target.
+type StepName = fn(&str) -> String;
 
 struct Request {
     method: String,
@@ -50,7 +56,7 @@ struct Request {
 }
 
 impl Bucket {
-    pub(super) fn start(tls: Option<ServerConfig>) -> Bucket {
+    pub(crate) fn start(tls: Option<ServerConfig>) -> Bucket {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
         let (state, tls) = (Arc::default(), tls.map(Arc::new));
@@ -68,7 +74,7 @@ impl Bucket {
         bucket
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("no thread has panicked")
     }
 
@@ -80,7 +86,22 @@ impl Bucket {
         let mut stream = BufReader::new(stream);
         loop {
             let request = self.read(&mut stream)?;
-            let (status, body) = self.state().respond(&request);
+            let steps = self.state().steps.clone();
+            let line = format!("{} {}", request.method, request.target);
+            let fault = steps.as_ref().and_then(|(it, name)| it.take(&name(&line)));
+            let (status, body) = match fault {
+                None => self.state().respond(&request),
+                Some(Fault::Error) => (400, "<Error><Code>Failed</Code></Error>".into()),
+                Some(Fault::Nothing) if request.target.contains("list-type") => {
+                    (200, "<ListBucketResult></ListBucketResult>".into())
+                }
+                Some(Fault::Nothing) => (404, "<Error><Code>NoSuchKey</Code></Error>".into()),
+                // A client waits minutes for a bucket, so only one request gets no response.
+                Some(Fault::Hang) => {
+                    steps.iter().for_each(|(it, _)| it.heal());
+                    return Ok(());
+                }
+            };
             if request.target.ends_with(".1") && request.target.contains("/snapshots/") {
                 let mut state = self.state();
                 if state.stalls.take_if(|it| *it == request.method).is_some() {

@@ -1,7 +1,7 @@
 //! `keystead backup`: a restore to any point gives what the source had, or names what is missing.
 
 mod alerts;
-mod bucket;
+pub(crate) mod bucket;
 mod clock;
 mod clouds;
 mod copies;
