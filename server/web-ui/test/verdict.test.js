@@ -44,7 +44,11 @@ function verdict(members, comparison) {
       errors,
       version,
     });
-    const reported = { status, metricsError: metrics_error, metrics: metrics ? new Metrics(metrics.join("\n")) : undefined };
+    const reported = {
+      status,
+      metricsError: metrics_error,
+      metrics: metrics ? new Metrics(metrics.join("\n")) : undefined,
+    };
     return /** @type {Member} */ (state === "up" ? { ...member, ...reported } : member);
   });
   const cluster = assemble(listed[0].status ?? assert.fail("m1 is up"), listed, listed[0].metrics);
@@ -72,7 +76,10 @@ test("the verdict stays open until the endpoints were compared", () => {
 
 test("a member that refuses keystead ui is reported once, with the cause", () => {
   /** @type {Comparison} */
-  const comparison = { timeMs: 1, findings: [{ tone: "warning", sentence: "m2 does not respond.", advice: "Refused." }] };
+  const comparison = {
+    timeMs: 1,
+    findings: [{ tone: "warning", sentence: "m2 does not respond.", advice: "Refused." }],
+  };
   for (const state of /** @type {const} */ (["connected", "silent"])) {
     assert.deepEqual(verdict([{}, { state }], comparison), [["warning: m2 does not respond.", "Refused."]]);
   }
