@@ -17,9 +17,10 @@ use crate::{Revision, StorageError};
 /// Begins the key of a section. It sorts before the keys of the records.
 const PREFIX: u8 = b'#';
 /// The most rows of a section, and the most bytes of one with several rows. A walk reads up to twice
-/// that for nothing, and each section takes about 80 bytes of the file.
+/// that for nothing, and each section takes about 80 bytes of the file and a write. Values of 16 KB,
+/// the size of a Kubernetes pod, should share one.
 const MAX_ROWS: u64 = 32;
-const MAX_BYTES: u64 = 32 << 10;
+const MAX_BYTES: u64 = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Section {
