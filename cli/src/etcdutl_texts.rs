@@ -10,7 +10,6 @@ use keystead_server::snapshot::{RestoreError, initial_members};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::go_format::hex;
 use crate::terminal::report;
 
 /// A snapshot is a multiple of this size, followed by its digest.
@@ -63,6 +62,12 @@ pub fn digest_error(path: &Path) -> Option<String> {
         pages.consume(length);
     }
     file.read_to_end(&mut expected).ok()?;
-    let (expected, found) = (hex(&expected), hex(&hasher.finalize()));
+    let (expected, found) = (go_bytes(&expected), go_bytes(&hasher.finalize()));
     (expected != found).then(|| format!("expected sha256 {expected}, got {found}"))
+}
+
+/// Bytes as Go's `%v` prints them: `[1 2 255]`.
+fn go_bytes(bytes: &[u8]) -> String {
+    let numbers = Vec::from_iter(bytes.iter().map(u8::to_string));
+    format!("[{}]", numbers.join(" "))
 }

@@ -91,8 +91,10 @@ async fn commands_print_what_those_of_etcdutl_print() {
     fs::copy(theirs.join("own.db"), ours.join("etcd.db")).expect("a copy");
     fs::copy(theirs.join("own.db"), theirs.join("etcd.db")).expect("a copy");
     for dir in [theirs, ours] {
-        let mut file = fs::read(dir.join("own.db")).expect("it was saved");
+        let file = fs::read(dir.join("own.db")).expect("it was saved");
         fs::write(dir.join("cut.db"), &file[..file.len() - 32]).expect("written");
+        // The same on both sides, because the error has its digests.
+        let mut file = fs::read(dir.join("etcd.db")).expect("it was copied");
         file[..512].fill(0);
         fs::write(dir.join("damaged.db"), file).expect("written");
     }
@@ -139,6 +141,9 @@ async fn commands_print_what_those_of_etcdutl_print() {
         for text in AWAITED {
             let (real, own) = (expected.2.contains(text), found.2.contains(text));
             assert_eq!(real, own, "{line}: {text}: {found:?}");
+        }
+        if let Some(digests) = expected.2.lines().find(|it| it.contains("expected sha256")) {
+            assert!(found.2.contains(digests), "{line}: {digests}: {found:?}");
         }
         if expected.2.contains("mvcc: ") {
             assert_eq!(expected.2, found.2, "{line}");
