@@ -42,7 +42,7 @@ pub enum ForceError {
     )]
     NoMember(u64),
     /// The log contains an entry that this release cannot read.
-    #[error("forced recovery: the log holds {0}")]
+    #[error("forced recovery: cannot read the log: {0}")]
     Decode(String),
     /// The log failed.
     #[error("forced recovery: the log failed: {0}")]

@@ -47,7 +47,7 @@ pub enum StartError {
     )]
     Mismatch(String),
     /// This release cannot read something that is stored.
-    #[error("the data directory holds {0}")]
+    #[error("cannot read the data directory: {0}")]
     Decode(String),
     /// The stored data failed the comparison with the other members.
     #[error(transparent)]
