@@ -45,10 +45,17 @@ def test_a_lasting_backlog_alerts_and_a_burst_does_not(tmp_path: Path) -> None:
     subprocess.run(["promtool", "test", "rules", tmp_path / "rules.json"], check=True)
 
 
-def test_the_page_defines_each_of_keysteads_own_metrics() -> None:
-    files = [*REPOSITORY.glob("server/src/exporter/**/*.rs"), *REPOSITORY.glob("server/src/metrics/**/*.rs")]
-    sources = "".join(file.read_text() for file in files)
-    exported = set(re.findall(r'"(keystead_\w+)"', sources))
-    rows = re.findall(r"^\| (`keystead_.*?) \| .+ \|$", (REPOSITORY / "docs/monitoring.md").read_text(), re.MULTILINE)
-    assert UNAPPLIED in exported
+@pytest.mark.parametrize(
+    ("page", "directories", "example"),
+    [
+        ("monitoring.md", ["server/src/exporter", "server/src/metrics"], UNAPPLIED),
+        ("dns.md", ["tools/nameserver/src"], "keystead_dns_responses_total"),
+        ("xds.md", ["tools/xds/src"], "keystead_xds_streams"),
+    ],
+)
+def test_the_page_defines_each_of_keysteads_own_metrics(page: str, directories: list[str], example: str) -> None:
+    sources = "".join(file.read_text() for it in directories for file in REPOSITORY.glob(f"{it}/**/*.rs"))
+    exported = set(re.findall(r'"(keystead_\w+)"', sources)) - {"keystead_dns", "keystead_xds"}  # prefixes
+    rows = re.findall(r"^\| (`keystead_.*?) \| .+ \|$", (REPOSITORY / "docs" / page).read_text(), re.MULTILINE)
+    assert example in exported
     assert exported - set(re.findall(r"\w+", " ".join(rows))) == set()

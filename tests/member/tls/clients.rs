@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::future::join_all;
+use keystead_client::{Client, ConnectOptions};
 use keystead_tests::{Authority, Issued, Kind, Server, eventually, kinds};
 use rcgen::{ExtendedKeyUsagePurpose, SerialNumber};
 use tokio::net::TcpStream;
@@ -116,6 +117,14 @@ async fn one_port_accepts_plain_text_and_tls_if_it_has_two_urls() {
         server.restart().await;
         let encrypted = client(&server, &secured.authority.ca, None).with_deadline(TIMEOUT);
         encrypted.put("a", "b").await.expect("the port accepts TLS");
+        let plain = Client::lazy(ConnectOptions::new([format!("http://{address}")]));
+        let read = plain
+            .expect("an endpoint")
+            .with_deadline(TIMEOUT)
+            .get("a")
+            .await;
+        let kv = read.expect("the port accepts plain text");
+        assert_eq!(kv.expect("the key").value, "b");
     }
 }
 
