@@ -191,7 +191,7 @@ impl Client {
         Call::new(async move { Ok(verb(this.get()?).await?) })
     }
 
-    /// The same for a verb that sends a single request.
+    /// Makes a call of a client method that sends a single request.
     pub(crate) fn request<T: Send + 'static, F>(
         &self,
         verb: impl FnOnce(client::Client) -> F + Send + 'static,

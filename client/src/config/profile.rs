@@ -20,11 +20,11 @@ pub const ENDPOINTS: &str = "endpoints";
 pub const AUTHORITY: &str = "ca.crt";
 /// The file with the user's certificate.
 pub const CERTIFICATE: &str = "client.crt";
-/// The file with the key of that certificate.
+/// The file with the private key of the user's certificate.
 pub const KEY: &str = "client.key";
 /// The file with the name of a user who logs in with a password.
 pub const USER: &str = "user";
-/// The file with that password.
+/// The file with the password of the user in [`USER`].
 pub const PASSWORD: &str = "password";
 
 /// The directory that [`VARIABLE`] specifies.

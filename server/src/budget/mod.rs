@@ -46,8 +46,8 @@ pub(crate) const GRPC_COPIES: usize = 2;
 const BASE_BYTES: u64 = 128 << 20;
 /// What a waiting call takes beside its message, for its stream, headers and task.
 const CALL_BYTES: usize = 2 << 10;
-/// A small request has this fraction of the memory for waiting calls, so that thousands of large
-/// ones can wait.
+/// How many large calls can wait at once. The memory for waiting calls, divided by this, is the size
+/// of a small request.
 const WAITING_CALLS: usize = 4096;
 /// gRPC's clients accept no larger message.
 const GRPC_MAX_BYTES: usize = i32::MAX as usize - (1 << 20);

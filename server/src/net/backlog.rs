@@ -17,7 +17,7 @@ const LIMIT_BYTES: usize = 64 << 20;
 /// was exceeded.
 const TIGHT_LIMIT_BYTES: usize = 1 << 20;
 
-/// The counter. A connection shares it with the responses that it is sending.
+/// Counts the bytes of a connection's backlog. The connection shares it with the responses that it is sending.
 pub(crate) struct Backlog {
     pub(super) budget: Budget,
     bytes: Cell<usize>,
