@@ -1,5 +1,5 @@
 //! Verifies certificates by the rules of Go's `crypto/x509`, which etcd uses. It must never accept
-//! what Go refuses; `tests/etcd_rules.rs` compares the two.
+//! what Go refuses; `tests/handshakes/etcd_rules.rs` compares the two.
 //!
 //! x509-parser and der decode, and rustls's algorithms verify signatures. webpki cannot build the
 //! chains: it checks nothing about a trusted certificate, and refuses kinds that etcd's users have,
