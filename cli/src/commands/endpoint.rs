@@ -82,8 +82,8 @@ impl Progress {
             return Err(failure);
         }
         conclude(&self.checklist, "not all endpoints were checked")?;
-        // etcdctl succeeds in both cases.
-        for member in self.unseen {
+        // etcdctl succeeds in both cases. etcd's gRPC proxy lists itself, without an id.
+        for member in self.unseen.into_iter().filter(|it| it.id != 0) {
             let cause = match member.client_urls.is_empty() {
                 true => "it has not started",
                 false => "its client URLs lead to another member",

@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 
-use keystead_tests::{Deployment, Process, eventually, keystead, output_of};
+use keystead_tests::{Deployment, Process, eventually, free_address, keystead, output_of};
 use rustix::process::Signal;
 
 #[track_caller]
@@ -87,6 +87,24 @@ async fn standby_status_fails_while_a_member_of_the_standby_is_down() {
 }
 
 #[tokio::test]
+async fn standby_status_accepts_members_that_only_their_peers_reach() {
+    let mut site = Deployment::running(1).await;
+    let hosts = [2, 3, 4].map(|it| format!("m{it}={}", site.host(it)));
+    site.run(&format!("cert standby cluster dr {}", hosts.join(" ")));
+    for number in [3, 4] {
+        let nowhere = free_address();
+        site.configure(number, &format!("advertise-client-urls: https://{nowhere}"));
+    }
+    (2..=4).for_each(|number| site.start(number));
+    let line = format!(
+        "--profile cluster/dr --endpoints https://{} standby status",
+        site.host(2)
+    );
+    let said = eventually("a healthy standby", async || site.try_run(&line).ok()).await;
+    assert_says(&said, "Not checked: m3, m4: this machine has no route");
+}
+
+#[tokio::test]
 async fn only_a_key_that_has_replaced_another_has_superseded_ones() {
     let site = Deployment::running(1).await;
     site.run("cert user cluster worker --prefix app/");
@@ -98,6 +116,45 @@ async fn only_a_key_that_has_replaced_another_has_superseded_ones() {
         assert!(!site.run(&line).contains("Warning"));
         assert_says(&site.run(&line), "were revoked already");
     }
+}
+
+#[tokio::test]
+async fn superseded_keys_that_the_directory_does_not_know_cause_a_warning() {
+    let site = Deployment::running(1).await;
+    site.run("user add worker --no-password");
+    site.run("cert user cluster worker --prefix app/");
+    let line = "cert revoke cluster worker --superseded";
+    assert_says(&site.run(line), "are unknown, and may not exist");
+    site.run("cert renew cluster worker --new-keys");
+    assert!(!site.run(line).contains("Warning"));
+}
+
+#[tokio::test]
+async fn a_revocation_goes_to_the_current_primary() {
+    let mut site = Deployment::running(1).await;
+    for user in ["first", "second"] {
+        site.run(&format!("cert user cluster {user} --prefix app/"));
+    }
+    add_standby(&mut site, &[2]).await;
+    site.kill(1);
+    site.start(1);
+    site.until_printed("--profile cluster/dr standby promote", "is primary")
+        .await;
+    site.run("cert revoke cluster first");
+
+    site.run("standby promote --force");
+    site.until_printed("--profile cluster/dr standby status", "has taken over")
+        .await;
+    let line = "cert revoke cluster second --command-timeout=2s";
+    site.until_printed(line, "member m2 of the site dr: it has not received")
+        .await;
+    let roles = ["admin", "dr"].map(|it| {
+        site.run(&format!(
+            "--profile cluster/{it} role get keystead-revocations"
+        ))
+    });
+    let counts = roles.map(|it| it.matches("clients/second/").count());
+    assert!(counts[0] > counts[1], "{counts:?}");
 }
 
 #[tokio::test]

@@ -1,9 +1,11 @@
-//! Records which keys are the first of their holders. Revoking the superseded keys of such a holder
+//! Records the first known key of each holder. If that is still its key, revoking its superseded keys
 //! would revoke nothing, although an operator expects a leaked key to stop working.
 //!
-//! Generations are times, so a certificate does not show this. Directories of 0.6.0 and earlier have
-//! no record of the keys that those releases created.
+//! Generations are times, so a certificate does not show this. The record lacks holders that 0.6.0 or
+//! an earlier release has created, and users who existed before their profile, until they get new
+//! keys.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use keystead_tls::Holder;
@@ -21,31 +23,46 @@ pub(crate) fn initial<'a>(
     holders: impl Iterator<Item = &'a str>,
     generation: u64,
 ) -> (&'static str, String) {
-    let lines = holders.map(|name| line(name, generation) + "\n");
+    let lines = holders.map(|name| line(name, generation));
     (RECORD, lines.collect())
 }
 
 impl ClusterDir {
     /// Records that all earlier keys of `name` are revoked, if it ever had any.
     pub(crate) fn record_first_key(&self, name: &str, generation: u64) -> Result<()> {
-        let mut lines = self.first_keys()?;
-        lines.retain(|it| it.rsplit_once(' ').is_none_or(|(other, _)| other != name));
-        lines.push(line(name, generation));
-        files::replace(&self.first_keys_file(), &(lines.join("\n") + "\n"))
+        let mut keys = self.first_keys()?;
+        keys.insert(name.to_owned(), generation);
+        let lines = keys
+            .iter()
+            .map(|(name, generation)| line(name, *generation));
+        files::replace(&self.first_keys_file(), &String::from_iter(lines))
     }
 
-    /// Whether the holder's key is known to be its first.
-    pub(crate) fn has_first_key(&self, holder: &Holder) -> Result<bool> {
-        let wanted = line(&holder.name, holder.generation);
-        Ok(self.first_keys()?.contains(&wanted))
-    }
-
-    fn first_keys(&self) -> Result<Vec<String>> {
-        let file = self.first_keys_file();
-        match files::exists(&file)? {
-            true => Ok(files::read(&file)?.lines().map(str::to_owned).collect()),
-            false => Ok(Vec::new()),
+    /// Records a key that is being replaced, unless an earlier one is known.
+    pub(crate) fn record_replaced_key(&self, holder: &Holder) -> Result<()> {
+        match self.first_keys()?.contains_key(&holder.name) {
+            true => Ok(()),
+            false => self.record_first_key(&holder.name, holder.generation),
         }
+    }
+
+    /// Whether the holder had a key before its current one. `None` if that is not known.
+    pub(crate) fn had_earlier_key(&self, holder: &Holder) -> Result<Option<bool>> {
+        let first = self.first_keys()?.remove(&holder.name);
+        Ok(first.map(|generation| generation != holder.generation))
+    }
+
+    /// A line that was damaged only makes its holder unknown.
+    fn first_keys(&self) -> Result<BTreeMap<String, u64>> {
+        let file = self.first_keys_file();
+        if !files::exists(&file)? {
+            return Ok(BTreeMap::new());
+        }
+        let parse = |line: &str| {
+            let (name, generation) = line.rsplit_once(' ')?;
+            Some((name.to_owned(), generation.parse().ok()?))
+        };
+        Ok(files::read(&file)?.lines().filter_map(parse).collect())
     }
 
     fn first_keys_file(&self) -> PathBuf {
@@ -54,5 +71,5 @@ impl ClusterDir {
 }
 
 fn line(name: &str, generation: u64) -> String {
-    format!("{name} {generation}")
+    format!("{name} {generation}\n")
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::profile;
-use keystead_tls::CaKind;
+use keystead_tls::{CaKind, Holder};
 
 use crate::ca::{Usage, holder};
 use crate::cluster_dir::{
@@ -74,6 +74,11 @@ impl ClusterDir {
         for dir in &dirs {
             renewed.extend(self.renewed_files(dir, renewal)?);
         }
+        for dir in dirs.iter().filter(|_| renewal.new_keys) {
+            if let Some(old) = holder_in(dir)? {
+                self.record_replaced_key(&old)?;
+            }
+        }
         for (file, text) in &renewed {
             files::replace(file, text)?;
         }
@@ -114,6 +119,16 @@ impl ClusterDir {
             false => Ok(renewed),
         }
     }
+}
+
+/// The member or user whose certificate is in `dir`.
+pub(crate) fn holder_in(dir: &Path) -> Result<Option<Holder>> {
+    for file in [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| dir.join(it)) {
+        if files::exists(&file)? {
+            return holder(&file).map(Some);
+        }
+    }
+    Ok(None)
 }
 
 /// The hosts for which a certificate in `dir` must be valid, according to the member's

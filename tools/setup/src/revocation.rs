@@ -8,14 +8,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
-use keystead_tls::{CaKind, Holder, Revocation, Revocations};
+use keystead_tls::{CaKind, Revocation, Revocations};
 
 use crate::ca::holder;
-use crate::cluster_dir::{ClusterDir, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, ROOT};
+use crate::cluster_dir::{ClusterDir, REPLICATION_CERTIFICATE, ROOT};
 use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
 use crate::host::{ADMIN, AUTHORITY, REMOVED, checked_name};
-use crate::renewal::Renewal;
+use crate::renewal::{Renewal, holder_in};
 
 /// The copy, with one revocation on each line.
 const RECORD: &str = "revocations";
@@ -35,6 +35,8 @@ pub struct Stored {
     pub revocations: Vec<Revocation>,
     /// The holders for whom nothing has changed, because the cluster had their revocation already.
     pub repeated: Vec<String>,
+    /// The holders whose superseded keys were revoked, although none is known.
+    pub without_known_key: Vec<String>,
 }
 
 impl Stored {
@@ -61,9 +63,15 @@ impl ClusterDir {
         names: &[String],
         which: Revoked,
     ) -> Result<Stored> {
-        let mut revocations = Vec::new();
+        let (mut revocations, mut without_known_key) = (Vec::new(), Vec::new());
         for name in names {
             revocations.push(self.revocation_of(client, name, which).await?);
+            if which == Revoked::Superseded
+                && let Some(current) = holder_in(&self.path.join(name))?
+                && self.had_earlier_key(&current)?.is_none()
+            {
+                without_known_key.push(name.clone());
+            }
             let file = self.path.join(name).join(REPLICATION_CERTIFICATE);
             if files::exists(&file)? {
                 let it = holder(&file)?;
@@ -86,6 +94,7 @@ impl ClusterDir {
         Ok(Stored {
             repeated: repeated.map(|it| it.name.clone()).collect(),
             revocations,
+            without_known_key,
         })
     }
 
@@ -127,6 +136,7 @@ impl ClusterDir {
         Ok(Stored {
             revocations: recorded,
             repeated: Vec::new(),
+            without_known_key: Vec::new(),
         })
     }
 
@@ -188,7 +198,7 @@ impl ClusterDir {
             (Some(it), Revoked::Superseded) if it.generation == 0 => {
                 Err(Error::NoGeneration(name.to_owned()))
             }
-            (Some(it), Revoked::Superseded) if self.has_first_key(&it)? => {
+            (Some(it), Revoked::Superseded) if self.had_earlier_key(&it)? == Some(false) => {
                 Err(Error::NothingSuperseded(name.to_owned()))
             }
             (Some(it), Revoked::Superseded) => {
@@ -238,16 +248,6 @@ impl ClusterDir {
     fn record(&self) -> PathBuf {
         self.path.join(AUTHORITY).join(RECORD)
     }
-}
-
-/// The member or user whose certificate is in `dir`.
-fn holder_in(dir: &Path) -> Result<Option<Holder>> {
-    for file in [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| dir.join(it)) {
-        if files::exists(&file)? {
-            return holder(&file).map(Some);
-        }
-    }
-    Ok(None)
 }
 
 /// The revocations that are recorded in the cluster directory `dir`, or in the one that contains

@@ -18,7 +18,7 @@ pub(crate) enum Scope {
     /// Statuses, member lists and metrics. If the endpoints belong to several clusters, the result
     /// describes a primary.
     Primary,
-    /// Only statuses and member lists. It describes a cluster that is not a primary, if there is one.
+    /// Metrics only if they are needed. It describes a cluster that is not a primary, if there is one.
     Standby,
     /// Like `Primary`, with the hashes of the data.
     Data,
@@ -63,7 +63,10 @@ pub(crate) async fn cluster_state(
         own.find(|it| it.id() == first.status.response.leader && first.shares_cluster_with(it));
     let committed = leader.unwrap_or(&first).status.response.raft_index;
     let mut readings = vec![(Subject::Status, vec![Outcome::Confirmed; probes.len()])];
-    if scope != Scope::Standby {
+    // Only the metrics show whether the peers reach a member that does not respond.
+    let is_missing =
+        |member: &keystead_client::Member| probes.iter().all(|it| it.found.id() != member.id);
+    if scope != Scope::Standby || listed.iter().any(is_missing) {
         let scraped = join_all(probes.iter_mut().map(|it| it.scrape(options))).await;
         // Entries that were committed between two visits must not count as lag.
         let refreshed = join_all(probes.iter_mut().map(Probe::refresh)).await;

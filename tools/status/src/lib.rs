@@ -113,7 +113,7 @@ pub async fn split_brain(options: &ConnectOptions) -> Option<Finding> {
     comparison::split_brain(&comparison::clusters(&cluster?.endpoints))
 }
 
-/// The members of the cluster at these endpoints, without their metrics and data. Among several
+/// The members of the cluster at these endpoints, without a comparison of their data. Among several
 /// clusters, it chooses one that is not a primary.
 ///
 /// # Errors

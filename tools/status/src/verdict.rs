@@ -259,7 +259,7 @@ pub(crate) fn absence(member: &Member) -> Option<Finding> {
         Reachability::Silent => {
             let advice = match &member.failure {
                 Some(failure) => format!(
-                    "{failure}\nIts client URL accepts connections. Check its process, and the certificates of both sides."
+                    "{failure}\nIts client URL accepts connections, so a missing route is not the cause."
                 ),
                 None => "It may be frozen or overloaded. Check its process, and the route to its client URL.".to_owned(),
             };

@@ -42,11 +42,14 @@ impl Candidates {
     /// belong to that site.
     pub(super) async fn of_profile(client: &Client) -> Result<Candidates> {
         let roles = RolePoller::start(client)?;
-        let endpoints = match roles.primary(None).await {
-            Ok(primary) => primary.source.client().endpoints().to_vec(),
-            // Any other site may have the last copy of the data.
-            Err(_) => client.endpoints().to_vec(),
+        // Without a primary, the poller waits for all endpoints, even for one that hangs.
+        let primary = tokio::select! {
+            primary = roles.primary(None) => primary.ok(),
+            true = is_one_site(client) => None,
         };
+        // Any other site may have the last copy of the data.
+        let among = primary.as_ref().map_or(client, |it| it.source.client());
+        let endpoints = among.endpoints().to_vec();
         let mut candidates = Candidates::default();
         for endpoint in endpoints {
             let member = client.at(endpoint)?;
@@ -124,6 +127,14 @@ impl Origin {
             Err(error) => report_unchecked(&format!("whether the member is current: {error}")),
         }
     }
+}
+
+/// Whether all endpoints are known to be client URLs of one cluster.
+async fn is_one_site(client: &Client) -> bool {
+    client.members_serializable().await.is_ok_and(|list| {
+        let urls = Vec::from_iter(list.members.iter().flat_map(|it| &it.client_urls));
+        client.endpoints().iter().all(|it| urls.contains(&it))
+    })
 }
 
 /// The name and the status of a member. One that lists no members, as a learner, goes by its id.
