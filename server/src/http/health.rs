@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::readiness::read;
 use super::{HttpResponse, PLAIN_TEXT, query, refuse_other_than_get, text};
-use crate::member::availability::Obstacle;
+use crate::member::availability::{NO_COMMIT, Obstacle};
 use crate::member::local_member::LocalMember;
 
 #[derive(Serialize)]
@@ -65,9 +65,11 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
             return Some(reason(Obstacle::NotCurrent));
         }
     }
-    let read = read(member, serializable).await;
-    read.err()
-        .map(|status| format!("RANGE ERROR:{}", status.message))
+    if let Err(status) = read(member, serializable).await {
+        return Some(format!("RANGE ERROR:{}", status.message));
+    }
+    let passes = serializable || member.consensus.can_commit().await;
+    (!passes).then(|| format!("NO COMMIT: {NO_COMMIT}"))
 }
 
 fn reason(obstacle: Obstacle) -> String {

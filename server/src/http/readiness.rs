@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::{HttpResponse, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
-use crate::member::availability::Obstacle;
+use crate::member::availability::{NO_COMMIT, Obstacle};
 use crate::member::local_member::LocalMember;
 use crate::member::serving::{NOT_CURRENT, Needs};
 
@@ -44,6 +44,7 @@ enum Check {
     SerializableRead,
     /// A serializable read that a client would get, too.
     ServedRead,
+    /// It also checks that writes commit, because etcd's read fails if they do not.
     LinearizableRead,
     NonLearner,
     /// Since its start, the member has been connected with all members that run. Listed like
@@ -163,7 +164,11 @@ impl Check {
             }
             Self::LinearizableRead => {
                 self.fail_for(member.obstacles())?;
-                read(member, false).await.map_err(text)
+                read(member, false).await.map_err(text)?;
+                match member.consensus.can_commit().await {
+                    true => Ok(()),
+                    false => Err(NO_COMMIT.to_owned()),
+                }
             }
             Self::NonLearner if member.consensus.is_learner() => {
                 Err("not supported for learner".to_owned())

@@ -1,10 +1,15 @@
 //! Why a member should get no clients. `/readyz`, `/health` and the Status call all report this
-//! value, each in its own words, and add only etcd's checks: alarms, the leader and a test read.
+//! value, each in its own words, and add only etcd's checks: alarms, the leader, a test read, and
+//! for the probes that writes commit.
 
 use keystead_proto::internal::Role;
 use keystead_raft::{Condition, Disk, DiskProblem};
 
 use super::local_member::LocalMember;
+
+/// Why a member that can read fails its probes.
+pub(crate) const NO_COMMIT: &str =
+    "writes do not commit; `keystead status` shows the members whose disks do not respond";
 
 /// One reason why a member is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

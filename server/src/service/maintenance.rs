@@ -192,6 +192,15 @@ impl Maintenance {
         if consensus.withdrawn().or(consensus.stale()).is_none() {
             consensus.read_barrier().await?;
         }
+
+        // `endpoint health` takes an empty list as proof of a commit, because etcd's list passes
+        // through the log. An alarm is reported in any case: a full disk may stall the log. A stale
+        // member has already failed that command's read.
+        let needs_proof = consensus.stale().is_none() && self.member.reported_alarms().is_empty();
+        if needs_proof && !consensus.can_commit().await {
+            return Err(Refusal::Timeout.into());
+        }
+
         let matches = |alarm: &AlarmMember| kind == AlarmType::None as i32 || alarm.alarm == kind;
         let alarms = self
             .member

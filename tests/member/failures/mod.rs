@@ -13,6 +13,7 @@ mod links;
 mod log_lines;
 mod majority;
 mod one_disk;
+mod probes;
 mod refusals;
 mod snapshot;
 mod stalled_disk;

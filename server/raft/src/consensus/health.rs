@@ -90,6 +90,14 @@ impl Consensus {
         }
     }
 
+    /// Whether writes through this member commit, or would in an idle cluster. Waits for the
+    /// evidence for as long as a sync may take before its disk counts as hung. Adds no log entry.
+    pub async fn can_commit(&self) -> bool {
+        let (state, limit) = (&self.0.member_state, hung_after(self.0.election_timeout));
+        // With a hung store, entries commit only until the limit of unflushed bytes is reached.
+        self.condition() != Condition::Hung && state.commit_evidence.is_found_within(limit).await
+    }
+
     /// The trouble of a disk, as far as the member's own work has shown it. Returns at once.
     pub fn disk_problem(&self, disk: Disk) -> Option<DiskProblem> {
         let is_stalled = self.0.member_state.health.borrow().stalled[disk as usize];

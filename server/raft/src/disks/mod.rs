@@ -26,7 +26,7 @@ const SHORTEST_LIMIT: Duration = Duration::from_secs(1);
 /// flush at the same moment.
 const STORE_FACTOR: u32 = 2;
 /// For this long after a sync, the log's disk is known to respond.
-const SYNC_VALIDITY: Duration = Duration::from_millis(500);
+pub(crate) const SYNC_VALIDITY: Duration = Duration::from_millis(500);
 /// The time between two warnings about one disk.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -85,6 +85,15 @@ impl Table {
         is_quorum(self.voters(), &faster)
     }
 
+    /// Whether a write through `me` would commit, if only the logs of the members in `synced`
+    /// respond. A member that only others reach cannot be asked, and counts as responding.
+    pub(crate) fn would_commit(&self, me: u64, synced: &[u64]) -> bool {
+        let linked = self.reports.values().flat_map(|it| it.links.keys());
+        let unknown = linked.filter(|id| !self.reports.contains_key(id));
+        let able = Vec::from_iter(synced.iter().chain(unknown).copied());
+        synced.contains(&me) && is_quorum(self.voters(), &able)
+    }
+
     /// The grade of the best quorum that any voter could lead. `None` if there is none.
     pub(crate) fn best_quorum(&self) -> Option<Grade> {
         let best = self.ranks().values().max()?.quorum;

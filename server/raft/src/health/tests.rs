@@ -196,6 +196,26 @@ fn a_full_member_withdraws_if_a_healthy_majority_is_left_and_else_has_an_alarm()
 }
 
 #[test]
+fn a_write_commits_if_the_logs_of_its_member_and_of_a_quorum_sync() {
+    let fit = || cluster(&[Fit; 3]);
+    let mut remote = cluster(&[Fit; 5]).cut(1, 3).cut(1, 4).cut(1, 5);
+    remote.reports.retain(|id, _| *id <= 2);
+    #[rustfmt::skip]
+    let cases = [
+        ("one other syncs", fit(), &[1, 3][..], true),
+        ("no other syncs", fit(), &[1], false),
+        ("only the others sync", fit(), &[2, 3], false),
+        ("one is down, and one hangs", fit().down(3), &[1], false),
+        ("only a learner syncs", cluster(&[Fit; 4]).learner(4), &[1, 4], false),
+        ("it reaches only the leader", remote, &[1, 2], true),
+        ("a single member", cluster(&[Fit]), &[1], true),
+    ];
+    for (case, table, synced, expected) in cases {
+        assert_eq!(table.would_commit(1, synced), expected, "{case}");
+    }
+}
+
+#[test]
 fn members_that_lag_together_keep_their_clients() {
     let facts = Facts {
         lag: 5 * SECOND,

@@ -4,6 +4,7 @@
 //! Written by the log storage, the state machine, the flusher and the leadership task; read by
 //! `Consensus`.
 
+mod commit_evidence;
 mod confirmations;
 pub(crate) mod incarnation;
 mod peer_urls;
@@ -30,6 +31,7 @@ use crate::health::faults::Faults;
 use crate::health::table::Table;
 use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
+use commit_evidence::CommitEvidence;
 use confirmations::Confirmations;
 use incarnation::OwnIncarnation;
 use peer_urls::PeerUrls;
@@ -64,6 +66,7 @@ pub(crate) struct MemberState {
     /// Changed through [`report`](Self::report).
     pub(crate) faults: watch::Sender<Faults>,
     pub(crate) backlog: Mutex<Backlog>,
+    pub(crate) commit_evidence: CommitEvidence,
     pub(crate) table: Mutex<Table>,
     /// Notifies the monitor of a change in the faults or the table.
     pub(crate) facts_changed: Notify,
@@ -126,6 +129,7 @@ impl MemberState {
             confirmations: Confirmations::default(),
             faults: watch::Sender::default(),
             backlog: Mutex::default(),
+            commit_evidence: CommitEvidence::default(),
             table: Mutex::default(),
             facts_changed: Notify::new(),
             peer_changed: Notify::new(),

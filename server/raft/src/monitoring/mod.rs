@@ -2,6 +2,7 @@
 //! health that `health` derives from them. It never waits for a disk or for another member.
 
 pub(crate) mod alarms;
+pub(crate) mod commits;
 pub(crate) mod markers;
 mod pings;
 

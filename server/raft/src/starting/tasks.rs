@@ -24,6 +24,7 @@ use crate::leading::{election_backoff, incarnation};
 use crate::log_storage::LogReader;
 use crate::member_state::MemberState;
 use crate::membership::Members;
+use crate::monitoring::commits::CommitSensor;
 use crate::monitoring::{Monitor, alarms, markers};
 use crate::peers::{Peers, clone_check};
 use crate::proposing::proposer::Proposer;
@@ -77,8 +78,8 @@ impl Tasks {
         Arc::new(Members::new(raft, self.reader.clone(), peers, &self.config))
     }
 
-    /// Assesses the member's condition, and keeps its alarms and marker files up to date. Returns
-    /// the task that assesses.
+    /// Assesses the member's condition, keeps its alarms and marker files up to date, and checks for
+    /// the probes that writes commit. Returns the task that assesses.
     pub(super) fn monitor_health(&self) -> JoinHandle<()> {
         let monitor = Monitor {
             raft: self.raft.clone(),
@@ -93,6 +94,12 @@ impl Tasks {
         spawn(alarms::maintain(self.peers.shared.clone(), reader, queue));
         let faults = self.member_state.faults.subscribe();
         spawn(markers::keep(self.config.data_dir.clone(), faults));
+        let commits = CommitSensor {
+            raft: self.raft.clone(),
+            peers: self.peers.clone(),
+            disks: self.disks.clone(),
+        };
+        spawn(commits.run());
         monitor
     }
 
