@@ -263,6 +263,10 @@ impl From<Refusal> for GrpcStatus {
                 role: Some("DETACHED"),
                 ..Refusal::NoLeader.into()
             },
+            Refusal::Superseded => Self {
+                role: Some("SUPERSEDED"),
+                ..Refusal::NoLeader.into()
+            },
             Refusal::Held => Self {
                 role: Some("HELD"),
                 ..Refusal::LearnerUnsupported.into()

@@ -4,7 +4,7 @@
 //! repeats its GOAWAY, at intervals that double to bound the reconnections.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use keystead_proto::internal::Role;
@@ -82,6 +82,8 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
                 missed = if has_leader { 0 } else { missed.saturating_add(1) };
                 member.misses_leader.store(missed >= LEADERLESS_ELECTIONS, Ordering::Relaxed);
                 check_source(&member, &mut had_source);
+                let is_superseded = member.role_status().is_superseded;
+                note_site(&member, &member.has_successor, is_superseded, "another cluster has taken over");
             }
         }
     }
@@ -100,13 +102,23 @@ fn check_source(member: &LocalMember, had_source: &mut Instant) {
     }
 
     let misses = now - *had_source >= DETACHED_AFTER;
-    let is_changed = |it: &mut bool| std::mem::replace(it, misses) != misses;
-    match (member.misses_source.send_if_modified(is_changed), misses) {
-        (true, true) => tracing::warn!(
-            "the standby has lost its source, so it ends the watches that require a leader"
-        ),
-        (true, false) => tracing::info!("no longer ending the watches that require a leader"),
-        (false, _) => {}
+    note_site(
+        member,
+        &member.misses_source,
+        misses,
+        "the standby has lost its source",
+    );
+}
+
+/// Sets one of the flags that end the watches that require a leader, and logs a change.
+fn note_site(member: &LocalMember, flag: &AtomicBool, is_outdated: bool, cause: &str) {
+    if flag.swap(is_outdated, Ordering::Relaxed) == is_outdated {
+        return;
+    }
+    member.site_events.send_replace(());
+    match is_outdated {
+        true => tracing::warn!("{cause}, so this member ends the watches that require a leader"),
+        false => tracing::info!("no longer ending the watches that require a leader"),
     }
 }
 
@@ -119,7 +131,7 @@ fn log_change(member: &LocalMember, logged: &mut Option<(&'static str, Reception
             State::Demoted => "demoted",
             State::Held => "held",
             State::Standby | State::Loading { .. } => "standby",
-            State::Starting | State::Stale(_) | State::Detached => return None,
+            State::Starting | State::Stale(_) | State::Detached | State::Superseded => return None,
         };
         Some((reason, state.reception(member.config.prefer_failover)))
     });

@@ -114,7 +114,7 @@ fn waits(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> bo
             !library.is_go() && (is_watch || !metadata.through_gateway)
         }
         State::Leaderless => is_watch || library != Library::Clientv3,
-        State::Detached => true,
+        State::Detached | State::Superseded => true,
         State::Withdrawn(_) | State::Stale(_) => {
             !matches!(library, Library::Clientv3 | Library::Keystead)
         }
@@ -135,6 +135,10 @@ fn refusal(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> 
         };
     }
 
+    if let Some(refusal) = state.site_refusal() {
+        return refusal.into();
+    }
+
     let is_go = metadata.library.is_go();
     // A login has no deadline if it precedes a stream, but a lease may depend on it.
     let is_urgent = is_stream || needs == Needs::Log && metadata.timeout.is_none();
@@ -146,7 +150,6 @@ fn refusal(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> 
             return unavailable(format!("{} ({learner})", condition.withdrawal())).into();
         }
         State::Leaderless if !is_go || metadata.require_leader => return Refusal::NoLeader.into(),
-        State::Detached => return Refusal::Detached.into(),
         State::Evicting(_) => Duration::ZERO,
         State::Starting => GO_PAUSE,
         _ if config.prefer_failover || state.serves(needs) == Verdict::No => GO_PAUSE,

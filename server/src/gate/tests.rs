@@ -14,7 +14,7 @@ fn call(library: Library) -> Metadata {
 #[test]
 fn during_a_fault_that_may_be_brief_only_clients_that_repeat_a_call_are_refused() {
     use Needs::{Events, Primary};
-    use State::{Detached, Evicting, Leaderless, Stale, Withdrawn};
+    use State::{Detached, Evicting, Leaderless, Stale, Superseded, Withdrawn};
     let callers = [
         call(Library::Clientv3),
         call(Library::Keystead),
@@ -37,6 +37,7 @@ fn during_a_fault_that_may_be_brief_only_clients_that_repeat_a_call_are_refused(
         (Leaderless,      Primary, true,  [false, true,  false, true,  false, false]),
         (Leaderless,      Events,  true,  [false, true,  false, true,  true,  false]),
         (Detached,        Events,  false, [true,  true,  true,  true,  true,  false]),
+        (Superseded,      Events,  false, [true,  true,  true,  true,  true,  false]),
         (Withdrawn(Hung), Events,  false, [false, false, true,  true,  true,  false]),
         (Stale(Hung),     Primary, false, [false, false, true,  true,  true,  false]),
         (Evicting(Hung),  Primary, false, [false; 6]),

@@ -47,7 +47,9 @@ pub(super) fn assemble(
         was_current: AtomicBool::new(consensus.try_read_barrier() == Some(Ok(()))),
         awaits_source: AtomicBool::new(config.replicator.is_some()),
         misses_leader: AtomicBool::new(false),
-        misses_source: watch::Sender::new(false),
+        misses_source: AtomicBool::new(false),
+        has_successor: AtomicBool::new(false),
+        site_events: watch::Sender::default(),
         reception: watch::Sender::default(),
         drain: Arc::default(),
 

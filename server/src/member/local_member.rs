@@ -92,7 +92,11 @@ pub struct LocalMember {
     pub(crate) misses_leader: AtomicBool,
     /// Whether a standby has [lost its source](crate::replicator::DETACHED_AFTER), as of the last
     /// check.
-    pub(crate) misses_source: watch::Sender<bool>,
+    pub(crate) misses_source: AtomicBool,
+    /// Whether another cluster has taken over from this primary, as of the last check.
+    pub(crate) has_successor: AtomicBool,
+    /// Notified when `misses_source` or `has_successor` has changed.
+    pub(crate) site_events: watch::Sender<()>,
     /// Whether the client port admits, holds or closes connections.
     pub(crate) reception: watch::Sender<Reception>,
     /// Becomes true when the member begins to stop. Streams end then.

@@ -37,6 +37,9 @@ pub(crate) enum State {
     /// A standby that has not been level with its source for some time. It cannot know whether it
     /// is the last site.
     Detached,
+    /// A primary from which another cluster has taken over. Only an operator can tell which of the
+    /// two is meant to stay.
+    Superseded,
 }
 
 /// What a call needs. These are the columns of the table, in order.
@@ -81,7 +84,7 @@ impl State {
     #[rustfmt::skip]
     pub(crate) fn serves(self, needs: Needs) -> Verdict {
         use Condition::{Damaged, Full};
-        use State::{Demoted, Detached, Evicting, Held, Leaderless, Loading, Stale, Standby, Starting, Withdrawn};
+        use State::{Demoted, Detached, Evicting, Held, Leaderless, Loading, Stale, Standby, Starting, Superseded, Withdrawn};
         use Verdict::{Current, Grpc, Later, No, Yes};
         let row = match self {
             //                         Nothing Member Clients Log    Cluster Whole  Data   Events Leases Primary
@@ -98,6 +101,7 @@ impl State {
             Starting =>                   [Yes, Later, Later, Later,   Later, Later, Later, Later, Later, Later],
             Leaderless =>                 [Yes, Yes,   Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
             Detached =>                   [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Later, No,    No],
+            Superseded =>                 [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Later, Yes,   Yes],
         };
         row[needs as usize]
     }
@@ -114,7 +118,17 @@ impl State {
             | Self::Stale(_)
             | Self::Starting
             | Self::Leaderless
-            | Self::Detached => None,
+            | Self::Detached
+            | Self::Superseded => None,
+        }
+    }
+
+    /// The error for a watch that requires a leader, if another site may have newer events.
+    pub(crate) fn site_refusal(self) -> Option<Refusal> {
+        match self {
+            Self::Detached => Some(Refusal::Detached),
+            Self::Superseded => Some(Refusal::Superseded),
+            _ => None,
         }
     }
 
@@ -128,6 +142,7 @@ impl State {
             Self::Starting => Reception::Hold,
             // The member also withdraws if its clients have a better place.
             Self::Stale(_) => Reception::Open,
+            Self::Superseded => Reception::Open,
             _ if prefers_failover => Reception::Hold,
             Self::Leaderless => Reception::Redirect,
             Self::Standby | Self::Loading { .. } | Self::Detached => Reception::Open,
@@ -137,9 +152,12 @@ impl State {
 
 impl LocalMember {
     /// The states that apply, in the order in which they refuse. Reads only atomics if none does.
-    pub(crate) fn states(&self) -> [Option<State>; 6] {
+    pub(crate) fn states(&self) -> [Option<State>; 7] {
         let role_state = self.role_state();
-        let is_detached = role_state == Some(State::Standby) && *self.misses_source.borrow();
+        let is_detached =
+            role_state == Some(State::Standby) && self.misses_source.load(Ordering::Relaxed);
+        let is_superseded =
+            self.has_successor.load(Ordering::Relaxed) && self.role_status().is_superseded;
         [
             role_state,
             self.consensus
@@ -149,6 +167,7 @@ impl LocalMember {
             (!self.is_auth_confirmed()).then_some(State::Starting),
             self.is_leaderless().then_some(State::Leaderless),
             is_detached.then_some(State::Detached),
+            is_superseded.then_some(State::Superseded),
         ]
     }
 

@@ -36,15 +36,21 @@ impl LocalMember {
             status = self.stream_end(metadata) => status,
             status = self.sent_away(metadata, || self.is_leaderless()), if needs_leader => status,
             refusal = self.behind(metadata) => refusal.into(),
-            () = self.detached(), if metadata.require_leader => Refusal::Detached.into(),
+            refusal = self.site_outdated(), if metadata.require_leader => refusal.into(),
         }
     }
 
-    async fn detached(&self) {
-        let mut misses_source = self.misses_source.subscribe();
-        while !self.states().contains(&Some(State::Detached))
-            && misses_source.changed().await.is_ok()
-        {}
+    /// Returns when another site may have newer events.
+    async fn site_outdated(&self) -> Refusal {
+        let mut events = self.site_events.subscribe();
+        loop {
+            let mut states = self.states().into_iter().flatten();
+            if let Some(refusal) = states.find_map(State::site_refusal) {
+                return refusal;
+            }
+            // `self` holds the sender.
+            events.changed().await.ok();
+        }
     }
 
     /// Returns at the first round of GOAWAY in which the member has no leader or has withdrawn, and

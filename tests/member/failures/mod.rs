@@ -17,7 +17,7 @@ mod probes;
 mod refusals;
 mod snapshot;
 mod stalled_disk;
-mod streams;
+pub(crate) mod streams;
 mod timeouts;
 mod volumes;
 

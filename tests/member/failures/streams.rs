@@ -32,7 +32,7 @@ fn request_stream<M: Send + 'static>(
 }
 
 /// Watches the key `k`. Like kube-apiserver, a watch that requires a leader also asks for progress.
-pub(super) async fn watch(
+pub(crate) async fn watch(
     channel: Channel,
     requires_leader: bool,
 ) -> Result<Streaming<WatchResponse>, Status> {
@@ -60,7 +60,7 @@ pub(super) async fn keep_alive(
 }
 
 /// Reads a stream to its end, ignoring the messages. Returns the error if it ends with one.
-pub(super) async fn end<T>(stream: &mut Streaming<T>) -> Option<Status> {
+pub(crate) async fn end<T>(stream: &mut Streaming<T>) -> Option<Status> {
     loop {
         match stream.message().await {
             Ok(Some(_)) => {}

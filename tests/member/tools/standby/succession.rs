@@ -5,8 +5,11 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use keystead_tests::{Kind, Unary, both_kinds, eventually, http};
+use tokio::time::timeout;
+use tonic::{Code, Status};
 
 use super::site::{Site, put};
+use crate::failures::streams::{end, watch};
 
 const UNDO: [&str; 3] = ["promote", "--force", "--bump-revision=0"];
 
@@ -156,6 +159,43 @@ async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check(
     old.succeed(0, &["resume"]).await;
     shows(&old, "/health", r#""true""#).await;
     shows(&new, "/health", "SUPERSEDED").await;
+}
+
+/// Checks that `takeover` costs the site the watches that require a leader, and no other.
+async fn assert_superseded_by(site: &Site, takeover: impl Future) {
+    let open = async |requires_leader| watch(site.cluster.channel(0), requires_leader).await;
+    let assert_told = |status: Status| {
+        assert_eq!(
+            (status.code(), status.message()),
+            (Code::Unavailable, "etcdserver: no leader")
+        );
+    };
+    let mut strict = open(true).await.expect("the site is current");
+    let mut lenient = open(false).await.expect("a stream");
+    for stream in [&mut strict, &mut lenient] {
+        let created = stream.message().await.expect("the stream is open");
+        assert!(created.expect("a response").created);
+    }
+
+    takeover.await;
+    let ended = timeout(Duration::from_secs(30), end(&mut strict)).await;
+    assert_told(ended.expect("the watch ends").expect("an error"));
+    assert_told(open(true).await.expect_err("a new watch is refused"));
+    open(false).await.expect("a new watch without a leader");
+    put(&site.client(), "k", "superseded").await;
+    let response = lenient.message().await.expect("the stream is open");
+    assert_eq!(response.expect("a response").events.len(), 1);
+}
+
+#[tokio::test]
+async fn a_superseded_primary_ends_the_watches_that_require_a_leader() {
+    let old = Site::keystead(1).await;
+    let new = old.standby(1).await;
+    new.reached(put(&old.client(), "k", "v").await).await;
+    assert_superseded_by(&old, new.succeed(0, &["promote", "--force"])).await;
+    assert_superseded_by(&new, old.succeed(0, &["resume"])).await;
+    let resumed = watch(old.cluster.channel(0), true).await;
+    resumed.expect("the resumed site is current");
 }
 
 #[tokio::test]

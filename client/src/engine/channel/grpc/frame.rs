@@ -122,9 +122,11 @@ const DEMOTED: &str = "this cluster was demoted; use the endpoints of the cluste
 const HELD: &str =
     "this standby is held, because its source has lost data; use the endpoints of the primary";
 const DETACHED: &str = "this standby has lost its source";
+const SUPERSEDED: &str =
+    "this cluster is superseded; use the endpoints of the cluster that took over";
 
 /// How the errors begin of a cluster that knows that it may lack the newest writes.
-pub(crate) const OUTDATED: [&str; 3] = [DEMOTED, HELD, DETACHED];
+pub(crate) const OUTDATED: [&str; 4] = [DEMOTED, HELD, DETACHED, SUPERSEDED];
 
 /// How the message for a response without a gRPC status begins.
 pub(crate) const HTTP_STATUS: &str = "the server responded with HTTP";
@@ -140,6 +142,7 @@ fn describe_role(role: &[u8]) -> &'static str {
         b"DEMOTED" => DEMOTED,
         b"HELD" => HELD,
         b"DETACHED" => DETACHED,
+        b"SUPERSEDED" => SUPERSEDED,
         _ => "this cluster is not a primary",
     }
 }

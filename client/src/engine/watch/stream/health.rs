@@ -67,7 +67,8 @@ impl WatchStream {
 
     /// Leaves a member of another cluster. When every endpoint reports the same other cluster id,
     /// the cluster was restored under a new id and the watches continue there. The endpoints of a
-    /// cluster that is demoted, or of a standby that has stopped following, have no say.
+    /// cluster that is demoted or superseded, or of a standby that has stopped following, have no
+    /// say.
     pub(super) fn met_other_cluster(&mut self, stream: &OpenStream, cluster: u64) {
         let endpoint = stream.responses.endpoint();
         let before = self
