@@ -206,7 +206,7 @@ impl LocalMember {
     }
 
     /// Returns once `test` passes, which must depend only on the member's health.
-    pub(super) async fn until_health(&self, test: impl Fn() -> bool) {
+    pub(crate) async fn until_health(&self, test: impl Fn() -> bool) {
         let mut health = self.consensus.health();
         // Not `wait_for`: it holds a lock that the test needs too.
         while !test() && health.changed().await.is_ok() {}

@@ -16,6 +16,7 @@ use keystead_proto::internal::RecordKind;
 use keystead_raft::Condition;
 use keystead_state::{Refusal, Reply};
 use prost::Message;
+use tokio::time::timeout;
 
 use super::downgrade;
 use crate::auth::Caller;
@@ -230,12 +231,22 @@ impl Maintenance {
             Reply::Alarm(mut response) => {
                 self.member.headers.complete(&mut response.header);
                 if is_derived && request.action() == AlarmAction::Deactivate {
+                    self.until_lifted(&subject).await;
                     response.alarms = vec![subject];
                 }
                 Ok(response)
             }
             other => Err(GrpcStatus::mismatched(&other)),
         }
+    }
+
+    /// Another member's derived alarm refuses writes here until that member reports its end. It never
+    /// does if its fault persists.
+    async fn until_lifted(&self, alarm: &AlarmMember) {
+        let member = &self.member;
+        let lifted = member.until_health(|| !member.consensus.derived_alarms().contains(alarm));
+        let limit = member.config.consensus.election_timeout;
+        timeout(limit, lifted).await.ok();
     }
 
     /// Returns the member's problems with etcd's texts, its role unless it is a primary, and its

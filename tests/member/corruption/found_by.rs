@@ -1,10 +1,12 @@
 //! Damage that a write or a watch finds before any plain read does.
 
+use std::time::Duration;
+
 use keystead_proto::etcdserverpb::MoveLeaderRequest;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
-use keystead_tests::metric;
+use keystead_tests::{Link, metric};
 
 use super::*;
 use crate::conformance::requests;
@@ -141,6 +143,9 @@ async fn the_alarm_of_a_damaged_member_ends_when_it_is_disarmed_or_a_healthy_maj
     assert_eq!(refused.code(), Code::DataLoss);
 
     let (action, alarm) = (AlarmAction::Deactivate.into(), AlarmType::Corrupt.into());
+    // The damaged member's report then arrives well after the disarm has committed.
+    let slow = Link::Slow(Duration::from_millis(20));
+    cluster.network().set_between(leader, altered, slow);
     let disarmed = AlarmRequest {
         action,
         member_id,
@@ -149,7 +154,8 @@ async fn the_alarm_of_a_damaged_member_ends_when_it_is_disarmed_or_a_healthy_maj
     .send(cluster.channel(leader))
     .await;
     assert_eq!(disarmed.expect("a quorum runs").alarms.len(), 1);
-    expect_write(&cluster).await;
+    let write = requests::put("other", "v").send(cluster.channel(leader));
+    write.await.expect("the alarm has ended");
 
     stored(&cluster, altered)
         .await

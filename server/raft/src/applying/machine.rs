@@ -126,7 +126,7 @@ impl Machine {
         if self.context.member_state.cannot_apply() {
             return Ok(self.skip(&origins, records.len()));
         }
-        self.note_disarmed(&records);
+        self.note_disarmed(&records).await;
 
         self.applied_state.last = Some(entry.log_id);
         let position = position_after(entry.log_id.index);
@@ -194,13 +194,15 @@ impl Machine {
         outcomes
     }
 
-    /// Lets `alarm disarm` end this member's alarm, whether it is stored or derived.
-    fn note_disarmed(&self, records: &[Record]) {
+    /// Lets `alarm disarm` end this member's alarm, whether it is stored or derived. The refusals
+    /// end before the response, so that they cannot hit the client's next write.
+    async fn note_disarmed(&self, records: &[Record]) {
         let state = &self.context.member_state;
         let alarms = records.iter().filter(|it| it.kind() == RecordKind::Alarm);
         for request in alarms.filter_map(|it| AlarmRequest::decode(it.payload.clone()).ok()) {
             if request.action() == AlarmAction::Deactivate && request.member_id == state.member_id {
                 state.report(|faults| faults.disarm(request.alarm()));
+                state.reassessed().await;
             }
         }
     }

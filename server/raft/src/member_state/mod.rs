@@ -72,6 +72,8 @@ pub(crate) struct MemberState {
     pub(crate) facts_changed: Notify,
     /// Notifies the monitor that another member has a new report.
     pub(crate) peer_changed: Notify,
+    /// Changes after each assessment. Set when the monitor starts, and closed when it ends.
+    pub(crate) assessments: OnceLock<watch::Receiver<()>>,
     pub(crate) health: watch::Sender<Health>,
     /// Copies from `health`, which every call reads.
     pub(crate) is_withdrawn: AtomicBool,
@@ -133,6 +135,7 @@ impl MemberState {
             table: Mutex::default(),
             facts_changed: Notify::new(),
             peer_changed: Notify::new(),
+            assessments: OnceLock::new(),
             health: watch::Sender::default(),
             is_withdrawn: AtomicBool::new(false),
             is_stale: AtomicBool::new(false),
@@ -153,7 +156,7 @@ impl MemberState {
         }
     }
 
-    /// Changes this member's faults. Its condition follows at once.
+    /// Changes this member's faults. The monitor then assesses its condition.
     pub(crate) fn report(&self, change: impl FnOnce(&mut Faults)) {
         let is_news = self.faults.send_if_modified(|faults| {
             let before = *faults;
@@ -162,6 +165,16 @@ impl MemberState {
         });
         if is_news {
             self.facts_changed.notify_one();
+        }
+    }
+
+    /// Returns once the health and all refusals reflect the current faults, or at once if the
+    /// monitor does not run. For the core thread only, where no assessment is in progress.
+    pub(crate) async fn reassessed(&self) {
+        if let Some(mut assessments) = self.assessments.get().cloned() {
+            assessments.mark_unchanged();
+            self.facts_changed.notify_one();
+            assessments.changed().await.ok();
         }
     }
 

@@ -16,6 +16,7 @@ use keystead_proto::peer::Ping;
 use keystead_state::Reader;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{LogIdOptionExt as _, LogIndexOptionExt as _};
+use tokio::sync::watch;
 
 use crate::disks::{Disks, SAMPLES};
 use crate::health::assessment::{Assessment, Facts, Health};
@@ -43,9 +44,12 @@ impl Monitor {
         let mut rounds = state.cadence.interval(shared.timing.election);
         let (mut facts, mut damaged_reads) = (Facts::default(), 0);
         let (mut links, mut announced) = (Vec::new(), None);
+        let assessments = watch::Sender::new(());
+        state.assessments.get_or_init(|| assessments.subscribe());
         loop {
             facts.faults = *state.faults.borrow();
             let condition = self.decide(&mut assessment, &facts);
+            assessments.send_replace(());
             let news = Some((condition, facts.faults.alarm()));
             let mut changed = replace(&mut announced, news) != news;
 

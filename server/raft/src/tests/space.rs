@@ -13,10 +13,10 @@ use keystead_state::{Outcome, Reader, Refusal};
 use keystead_storage::data_dir::DataDirError;
 
 use super::{
-    ME, NoObserver, TIMEOUT, compact, config, dump, eventually, kill, propose, put, start, stop,
-    try_start,
+    Collected, ME, NoObserver, TIMEOUT, compact, config, dump, eventually, kill, propose, put,
+    start, stop, try_start,
 };
-use crate::{Config, Consensus, StartError};
+use crate::{Config, Consensus, ReplySink, StartError};
 
 const MIB: u64 = 1 << 20;
 const NO_SPACE: AlarmMember = AlarmMember {
@@ -166,6 +166,36 @@ fn a_full_store_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
     let taken = put_until_refused(&consensus);
     assert!(taken > 100, "only {taken} puts");
     come_back(&consensus, &reader);
+    stop(consensus);
+}
+
+/// The fastest possible client: it proposes a put while it receives a response.
+struct PutOnResponse(Consensus, Arc<dyn ReplySink>);
+
+impl ReplySink for PutOnResponse {
+    fn deliver(&self, _: Vec<(u64, Outcome)>) {
+        self.0.propose(&self.1, vec![(0, put("k", "v"))]);
+    }
+}
+
+#[test]
+fn a_put_that_follows_the_response_to_a_disarm_is_accepted() {
+    let tmp = tempfile::tempdir().unwrap();
+    let (consensus, _) = start(Config {
+        // A flush would find that the disk is not full.
+        flush_interval: Duration::from_secs(3600),
+        ..config(tmp.path())
+    });
+    let state = &consensus.0.peers.shared.member_state;
+    eventually("the alarm stands", || {
+        state.report(|it| it.is_full = true);
+        consensus.derived_alarms() == [NO_SPACE]
+    });
+
+    let puts = Arc::new(Collected::default());
+    let client: Arc<dyn ReplySink> = Arc::new(PutOnResponse(consensus.clone(), puts.clone()));
+    consensus.propose(&client, vec![(0, disarm())]);
+    puts.wait_for(1).remove(0).1.unwrap();
     stop(consensus);
 }
 
