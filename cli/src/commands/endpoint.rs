@@ -28,7 +28,7 @@ pub struct Endpoint {
 
 #[derive(Subcommand)]
 enum Query {
-    /// Checks that a linearizable read succeeds and no alarm is active
+    /// Checks that a linearizable read succeeds, writes commit and no alarm is active
     #[command(after_help = "Example: keystead endpoint health --cluster")]
     Health,
     /// Shows version, sizes, leader and Raft state
