@@ -14,6 +14,7 @@
 //! - `damage`: members whose stores are damaged.
 //! - `history`: the times and authors of revisions, undo, export and import.
 //! - `failures`: single faults at critical moments.
+//! - `lagging`: a follower that misses entries, and its catch-up by snapshot.
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `recipes`: the manual's proxies and resolvers through a deploy under load.
@@ -42,9 +43,11 @@ mod crash;
 mod damage;
 mod failures;
 mod history;
+mod lagging;
 mod nameserver;
 mod power;
 mod recipes;
+mod routes;
 mod security;
 mod shell;
 mod snapshots;

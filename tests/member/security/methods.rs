@@ -1,7 +1,6 @@
 //! What each RPC needs from its caller, with a request that changes nothing of importance.
 
-/// The member's routing table. A method that is added there fails the test until it has a row here.
-const ROUTES: &str = include_str!("../../../server/src/service/routes.rs");
+use crate::routes::{Route, is_named};
 
 /// Who may call a method with the request in its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,14 +83,12 @@ const ROWS: &[(Needs, &str, &str)] = &[
 impl Method {
     /// All methods of the member. One with several rows occurs once for each.
     pub(super) fn all(peer_url: &str) -> Vec<Method> {
-        let (_, table) = ROUTES.split_once("static ROUTES").expect("the table");
-        let (table, _) = table.split_once("\n];").expect("its end");
         let mut methods = Vec::new();
-        for route in table.split("(\"").skip(1) {
-            // Every second part is quoted: the path, and then those of the gateway.
-            let mut quoted = route.split('"').step_by(2);
-            let path = quoted.next().expect("a path");
-            let gateway_paths = Vec::from_iter(quoted);
+        for Route {
+            path,
+            gateway_paths,
+        } in Route::all()
+        {
             let rows = ROWS
                 .iter()
                 .filter(|(_, names, _)| names.split(' ').any(|name| is_named(path, name)));
@@ -116,9 +113,4 @@ impl Method {
     pub(super) fn is_among(&self, names: &[&str]) -> bool {
         names.iter().any(|name| is_named(self.path, name))
     }
-}
-
-fn is_named(path: &str, name: &str) -> bool {
-    path.rsplit_once('.')
-        .is_some_and(|(_, short)| short == name)
 }
