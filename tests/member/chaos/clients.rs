@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
+use keystead_proto::etcdserverpb::kv_client::KvClient;
 use keystead_proto::etcdserverpb::request_op::Request as AnyRequest;
 use keystead_proto::etcdserverpb::response_op::Response as AnyResponse;
 use keystead_proto::etcdserverpb::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, LeaseRevokeRequest, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest,
 };
-use keystead_tests::{Random, Unary};
+use keystead_tests::{Kind, Random, Unary};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
@@ -46,6 +47,7 @@ pub struct Clients {
 impl Clients {
     /// Recorded times count from `clock`.
     pub fn start(
+        kind: Kind,
         channels: &[Channel],
         clock: Instant,
         random: &mut Random,
@@ -58,6 +60,7 @@ impl Clients {
                 tag: random.bits(),
                 channels: channels.to_vec(),
                 member: number % channels.len(),
+                has_range_stream: kind == Kind::Keystead,
                 clock,
                 random: Random::new(random.bits()),
                 known: HashMap::new(),
@@ -87,6 +90,8 @@ struct Client {
     tag: u64,
     channels: Vec<Channel>,
     member: usize,
+    /// etcd 3.6 has none.
+    has_range_stream: bool,
     clock: Instant,
     random: Random,
     /// The last mod revision that the client saw of each key; 0 if the key did not exist.
@@ -138,18 +143,24 @@ impl Client {
                 key,
                 range_end: end(),
             }),
-            60..80 => Request::Single(Op::Get {
+            60..72 => Request::Single(Op::Get {
                 key,
                 range_end: alone(),
             }),
-            80..90 => Request::Single(Op::Get {
-                key: FIRST_KEY.into(),
-                range_end: end(),
-            }),
-            _ => Request::Serializable(Op::Get {
-                key: FIRST_KEY.into(),
-                range_end: end(),
-            }),
+            72..78 => self.compare_and_read(key),
+            78..84 if self.has_range_stream => Request::Streamed(read_all()),
+            78..90 => Request::Single(read_all()),
+            _ => Request::Serializable(read_all()),
+        }
+    }
+
+    /// A transaction without writes, which a member serves without the log.
+    fn compare_and_read(&self, key: Bytes) -> Request {
+        Request::Txn {
+            expected: self.known.get(&key).copied().unwrap_or(0),
+            then: vec![read_all()],
+            otherwise: vec![read_all()],
+            key,
         }
     }
 
@@ -224,7 +235,11 @@ impl Client {
         };
         let written = match request {
             Request::Single(Op::Put { key, .. }) => Some(key),
-            Request::Txn { key, .. } if response.succeeded => Some(key),
+            Request::Txn { key, then, .. }
+                if response.succeeded && matches!(then[0], Op::Put { .. }) =>
+            {
+                Some(key)
+            }
             _ => None,
         };
         if let Some(key) = written {
@@ -238,6 +253,13 @@ impl Client {
         for kv in response.found.iter().flatten() {
             self.known.insert(kv.key.clone(), kv.mod_revision);
         }
+    }
+}
+
+fn read_all() -> Op {
+    Op::Get {
+        key: FIRST_KEY.into(),
+        range_end: END_KEY.into(),
     }
 }
 
@@ -275,6 +297,13 @@ pub async fn send(request: &Request, channel: Channel) -> Result<Response, Statu
                 AnyRequest::RequestTxn(_) => unreachable!("an Op is not a transaction"),
             }
         }
+        Request::Streamed(op) => {
+            let AnyRequest::RequestRange(range) = proto_request(op, false) else {
+                unreachable!("only reads are streamed")
+            };
+            let response = range_stream(range, channel).await?;
+            (response.header, true, vec![range_found(response)])
+        }
         Request::Txn {
             key,
             expected,
@@ -297,6 +326,23 @@ pub async fn send(request: &Request, channel: Channel) -> Result<Response, Statu
         succeeded,
         found,
     })
+}
+
+/// Joins the parts of a stream. The last one has the header and the count.
+async fn range_stream(request: RangeRequest, channel: Channel) -> Result<RangeResponse, Status> {
+    let mut parts = KvClient::new(channel)
+        .range_stream(request)
+        .await?
+        .into_inner();
+    let mut kvs = Vec::new();
+    while let Some(part) = parts.message().await? {
+        let mut part = part.range_response.expect("each part has a range");
+        kvs.append(&mut part.kvs);
+        if part.header.is_some() {
+            return Ok(RangeResponse { kvs, ..part });
+        }
+    }
+    Err(Status::unavailable("the stream ended before its last part"))
 }
 
 fn proto_request(op: &Op, serializable: bool) -> AnyRequest {

@@ -37,6 +37,8 @@ pub enum Request {
     Single(Op),
     /// A read that a member responds from its own store, which may be behind.
     Serializable(Op),
+    /// A linearizable read through RangeStream.
+    Streamed(Op),
     Revoke(i64),
     /// Runs `then` if the key's mod revision is `expected` (0: the key does not exist), else
     /// `otherwise`.
@@ -116,7 +118,9 @@ pub fn effect(request: &Request, content: &Content, revision: i64) -> Effect {
                 events: lease_deletions(*lease, &content, revision),
             };
         }
-        Request::Single(op) | Request::Serializable(op) => (true, std::slice::from_ref(op)),
+        Request::Single(op) | Request::Serializable(op) | Request::Streamed(op) => {
+            (true, std::slice::from_ref(op))
+        }
         Request::Txn {
             key,
             expected,

@@ -225,7 +225,7 @@ fn expired_lease(history: &History, revision: i64) -> Option<i64> {
 fn values(request: &Request) -> Vec<&Bytes> {
     let (then, otherwise) = match request {
         Request::Single(op) => (std::slice::from_ref(op), &[][..]),
-        Request::Serializable(_) | Request::Revoke(_) => (&[][..], &[][..]),
+        Request::Serializable(_) | Request::Streamed(_) | Request::Revoke(_) => (&[][..], &[][..]),
         Request::Txn {
             then, otherwise, ..
         } => (&then[..], &otherwise[..]),

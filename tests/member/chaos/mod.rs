@@ -239,6 +239,7 @@ impl Run {
         self.epoch_began = self.clock.elapsed().as_nanos() as u64;
         let _polling = self.observations.poll_members(&self.channels);
         let clients = Clients::start(
+            self.cluster.kind(),
             &self.channels,
             self.clock,
             &mut self.random,
