@@ -1,13 +1,18 @@
 //! KV.RangeStream. It is new in etcd 3.7 and the tests compare with etcd 3.6, so these tests
 //! compare it with Range on the same member.
 
-use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
+use keystead_proto::etcdserverpb::{RangeRequest, RangeStreamResponse};
 use keystead_proto::mvccpb::KeyValue;
-use keystead_tests::{Server, Session, Unary};
-use tonic::Code;
+use keystead_tests::{Kind, Server, Session, Unary};
+use tonic::transport::Endpoint;
+use tonic::{Code, Request, Streaming};
 
 use super::requests::{compact, delete, everything, get, put, range};
+use super::users::{CHEAP, enable, log_in, user_revoke};
+
+/// The keys of a [`stalled_stream`], whose values are several times what a member buffers for it.
+const STALLED_KEYS: usize = 64;
 
 /// Reads a stream and joins its parts: the pairs, and the header revision, `count` and `more` of
 /// the last part.
@@ -15,10 +20,13 @@ async fn stream(
     s: &Session,
     request: RangeRequest,
 ) -> Result<(Vec<KeyValue>, i64, i64, bool), tonic::Status> {
-    let mut parts = KvClient::new(s.channel())
-        .range_stream(request)
-        .await?
-        .into_inner();
+    let parts = KvClient::new(s.channel()).range_stream(request).await?;
+    join(parts.into_inner()).await
+}
+
+async fn join(
+    mut parts: Streaming<RangeStreamResponse>,
+) -> Result<(Vec<KeyValue>, i64, i64, bool), tonic::Status> {
     let mut pairs = Vec::new();
     let mut ended = None;
     while let Some(part) = parts.message().await? {
@@ -98,6 +106,63 @@ async fn the_joined_parts_of_a_stream_equal_the_range() {
             "{request:?}"
         );
     }
+}
+
+/// Returns a session of root, and a stream of the user `alice` that has begun and waits for its
+/// client to read.
+async fn stalled_stream() -> (Session, Streaming<RangeStreamResponse>) {
+    let server = Server::start(Kind::Keystead, &CHEAP, &[]).await;
+    let mut s = Session::new(server.expect("only etcd may be missing"));
+    let value = "v".repeat(100_000);
+    for number in 0..STALLED_KEYS {
+        s.call(put(&format!("x{number:02}"), &value))
+            .await
+            .expect("a put");
+    }
+    enable(&mut s).await;
+    log_in(&mut s, "alice", "alicepw").await;
+    let mut request = Request::new(range("x", "y"));
+    let token = s.token().expect("a token").parse().expect("ASCII");
+    request.metadata_mut().insert("token", token);
+    log_in(&mut s, "root", "rootpw").await;
+
+    let endpoint = Endpoint::from_shared(format!("http://{}", s.server().address()));
+    let endpoint = endpoint
+        .expect("a URL")
+        .initial_stream_window_size(64 << 10);
+    let parts = KvClient::new(endpoint.connect_lazy())
+        .range_stream(request)
+        .await;
+    (s, parts.expect("a stream").into_inner())
+}
+
+#[tokio::test]
+async fn a_stream_shows_no_change_that_is_made_while_it_runs() {
+    let (mut s, parts) = stalled_stream().await;
+    let before = range("x", "y").send_as(s.channel(), s.token()).await;
+    s.call(put("x61", "changed")).await.expect("a put");
+    s.call(put("x62a", "added")).await.expect("a put");
+    s.call(delete("x63")).await.expect("a delete");
+
+    let (pairs, ..) = join(parts).await.expect("the stream ends");
+    let versions = |pairs: Vec<KeyValue>| {
+        Vec::from_iter(pairs.into_iter().map(|it| (it.key, it.mod_revision)))
+    };
+    assert_eq!(versions(pairs), versions(before.expect("a range").kvs));
+}
+
+#[tokio::test]
+async fn a_stream_ends_when_its_user_loses_the_permission() {
+    let (mut s, parts) = stalled_stream().await;
+    s.call(user_revoke("alice", "clerk"))
+        .await
+        .expect("a revocation");
+    let keys = join(parts).await.map(|(pairs, ..)| pairs.len());
+    let refusal = keys.expect_err("the stream ends early");
+    assert_eq!(
+        refusal.message(),
+        "etcdserver: revision of auth store is old"
+    );
 }
 
 #[tokio::test]
