@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 use keystead_proto::authpb::permission::Type;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
@@ -85,6 +86,36 @@ async fn a_token_ends_when_its_user_is_deleted_or_the_password_changes() {
         s.call(get("a/1")).await.ok();
     })
     .await;
+}
+
+/// Logins run all the time, so a change falls between the comparison of one and its log entry.
+#[tokio::test]
+async fn a_login_that_overlaps_a_change_of_its_password_gets_no_lasting_token() {
+    let server = Server::start(Kind::Keystead, &CHEAP, &[]).await;
+    let mut s = Session::new(server.expect("only etcd may be missing"));
+    enable(&mut s).await;
+    log_in(&mut s, "root", "rootpw").await;
+    let mut password = "alicepw".to_owned();
+    for round in 0..10 {
+        let old = std::mem::replace(&mut password, round.to_string());
+        let logins = (0..4).map(async |_| {
+            let mut last = None;
+            while let Ok(token) = token_of(&s, "alice", &old).await {
+                last = Some(token);
+            }
+            last
+        });
+        let change = async {
+            let change = change_password("alice", &password).send_as(s.channel(), s.token());
+            change.await.expect("a change");
+        };
+        let (tokens, ()) = tokio::join!(join_all(logins), change);
+        for token in tokens.into_iter().flatten() {
+            let own = user_get("alice").send_as(s.channel(), Some(&token)).await;
+            let refusal = own.expect_err("the token is of the old password");
+            assert_eq!(refusal.code(), Code::Unauthenticated);
+        }
+    }
 }
 
 #[tokio::test]
