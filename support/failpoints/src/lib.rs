@@ -62,6 +62,9 @@ declare! {
     /// A read joins a read-index round that is already running and may have begun before a write
     /// that the read must see.
     ReuseReadIndex,
+    /// A waiter of the Lock or Election service wins when its predecessor leaves the queue, although
+    /// earlier entries remain.
+    WinAfterPredecessor,
     /// After a lost connection, a follower forwards writes again that the leader may have received.
     ForwardLost,
     /// A connection between members is closed if one message takes long, although its bytes are

@@ -24,13 +24,14 @@ pub(super) async fn lock(client: &Client, lease: i64) -> Result<LockResponse, En
 }
 
 pub(super) async fn waiting(client: &Client, lease: i64) -> Call {
+    let before = queue_length(client).await;
     let mut call = client.open(LOCK).await;
     call.send_message(&LockRequest {
         name: "door".into(),
         lease,
     });
     call.half_close();
-    while queue_length(client).await < 2 {
+    while queue_length(client).await == before {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     call
@@ -96,6 +97,32 @@ fn a_client_that_cancels_leaves_the_queue() {
         while queue_length(&client).await > 1 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+    });
+}
+
+#[test]
+fn a_waiter_keeps_waiting_for_the_holder_when_its_predecessor_leaves() {
+    with_member(async |client| {
+        let held = lock(&client, 0).await.expect("the lock is free");
+        let predecessor = waiting(&client, client.grant(60).await).await;
+        let mut last = waiting(&client, client.grant(60).await).await;
+        predecessor.cancel();
+        while queue_length(&client).await > 2 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        assert!(last.gets_no_message::<LockResponse>().await);
+
+        let released: UnlockResponse = client
+            .unary("/v3lockpb.Lock/Unlock", &UnlockRequest { key: held.key })
+            .await
+            .expect("unlocked");
+        let next: LockResponse = last.expect_message().await;
+        let [released, granted] =
+            [released.header, next.header].map(|it| it.expect("a header").revision);
+        assert!(
+            granted >= released,
+            "granted at {granted}, before {released}"
+        );
     });
 }
 
