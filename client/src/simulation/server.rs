@@ -45,6 +45,10 @@ pub(super) struct Traffic {
 pub(super) struct Host {
     pub(super) responded: Mutex<Option<Instant>>,
     pub(super) created_watch: Mutex<Option<Instant>>,
+    /// Counts only renewals whose response has been sent.
+    pub(super) renewed: Mutex<Option<Instant>>,
+    /// The time between a renewal and its response.
+    pub(super) renewal_delay: Mutex<Duration>,
 }
 
 impl Shared {
@@ -86,7 +90,13 @@ pub(super) async fn call(
         "Watch" => watches(shared, host, stream, is_cut_off).await,
         "LeaseKeepAlive" => loop {
             let LeaseKeepAliveRequest { id } = decode(stream.next().await?);
-            stream.send(framed(&shared.write(|store| store.renew(id))))?;
+            let (renewed, response) = (Instant::now(), shared.write(|store| store.renew(id)));
+            let delay = *host.renewal_delay.lock();
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            *host.renewed.lock() = Some(renewed);
+            stream.send(framed(&response))?;
         },
         _ => {
             let request = stream.next().await?;

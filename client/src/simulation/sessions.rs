@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, Cut, Faults};
 use super::{in_virtual_time, secs, without_faults};
@@ -28,6 +28,29 @@ fn a_dead_connection_costs_no_lock() {
             cluster.cut(0, Cut::Silence, Duration::ZERO);
             cluster.pass(secs(12)).await;
             assert!(guard.held(), "after {tenths}, moved: {has_moved}");
+        });
+    }
+}
+
+#[test]
+fn a_renewed_lease_is_valid_from_when_the_renewal_was_sent() {
+    // A TTL of 6 s, less the margin of a tenth.
+    let validity = Duration::from_millis(5400);
+    for delay in [50, 700, 1400].map(Duration::from_millis) {
+        without_faults(async |cluster| {
+            let host = &cluster.shared.hosts[0];
+            *host.renewal_delay.lock() = delay;
+            let client = Cluster::client(0);
+            let session = client.session(secs(6)).await.expect("it is granted");
+            let began = Instant::now();
+            while began.elapsed() < secs(20) {
+                sleep(Duration::from_millis(20)).await;
+                let renewed = host.renewed.lock().unwrap_or(began);
+                let remaining = session.remaining();
+                assert!(!remaining.is_zero(), "lost with a delay of {delay:?}");
+                let counted = renewed.elapsed() + remaining;
+                assert!(counted <= validity, "{counted:?} with a delay of {delay:?}");
+            }
         });
     }
 }

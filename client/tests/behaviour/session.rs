@@ -156,27 +156,6 @@ async fn a_session_without_responses_becomes_suspect_and_then_lost() {
 }
 
 #[tokio::test]
-async fn a_renewed_lease_is_valid_from_when_the_renewal_was_sent() {
-    let late = Duration::from_millis(1_500);
-    let member = member(move |call| Reply::Late(late, framed(&alive(call, 6, CLUSTER)))).await;
-    let session = member.client().session(secs(6)).await.expect("granted");
-    member.asked("LeaseKeepAlive", 1).await;
-    let mut before = session.remaining();
-    eventually("the renewal", async || {
-        // The time is read first, so that the sum below can only be too small.
-        let now = Instant::now();
-        let remaining = session.remaining();
-        let asked = member.calls("LeaseKeepAlive").pop().expect("it was asked");
-        let since = now.saturating_duration_since(asked.at);
-        assert!(since + remaining <= Duration::from_millis(5_400));
-        let renewed = remaining > before;
-        before = remaining;
-        renewed.then_some(())
-    })
-    .await;
-}
-
-#[tokio::test]
 async fn a_session_is_lost_immediately_when_the_server_does_not_know_its_lease() {
     let restored = ResponseHeader {
         raft_term: 1,
