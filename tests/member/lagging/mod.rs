@@ -1,9 +1,10 @@
 //! A follower that misses entries. It must return no old data meanwhile (`reads`), and after a
-//! snapshot it must refuse the certificates that they have revoked (`revocations`).
+//! snapshot it must behave as if it had applied them (`snapshots`, `revocations`).
 
 mod exchange;
 mod reads;
 mod revocations;
+mod snapshots;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
