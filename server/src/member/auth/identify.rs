@@ -20,7 +20,9 @@ impl LocalMember {
             return Some(Ok(self.certified(metadata)));
         };
         let applied = self.consensus.applied();
-        let has_gap = self.tokens.simple().is_some_and(|it| it.gaps.is_open());
+        // A gap may close during the lookup, and a snapshot may open one.
+        let is_gap_open = || self.tokens.simple().is_some_and(|it| it.gaps.is_open());
+        let had_gap = is_gap_open();
         let found = self.tokens.read(token, self.reader.auth().revision());
         if let (Some(Caller::User { name, .. }), Some(credential)) = (&found, &metadata.credential)
         {
@@ -28,7 +30,7 @@ impl LocalMember {
         }
         match (found, self.tokens.known_from(token)) {
             (Some(caller), _) => Some(Ok(caller)),
-            (None, Some(position)) if position > applied || has_gap => None,
+            (None, Some(position)) if position > applied || had_gap || is_gap_open() => None,
             (None, _) => Some(Err(Refusal::InvalidAuthToken)),
         }
     }
