@@ -12,7 +12,7 @@ use crate::ca::{CertificateAuthority, Subject, Usage, random_id};
 use crate::configuration::{self, CONFIGURATION, Configuration, InitialCluster, SETTINGS, SITE};
 use crate::error::{Error, Result};
 use crate::files::{self, Contents};
-use crate::first_keys;
+use crate::first_keys::{self, FirstKeys};
 use crate::host::{ADMIN, AUTHORITY, Host, REMOVED};
 
 pub(crate) const CLIENT_CA: &str = profile::AUTHORITY;
@@ -131,6 +131,10 @@ impl ClusterDir {
             CaKind::Clients => &self.clients,
             CaKind::Members => &self.peers,
         }
+    }
+
+    pub(crate) fn first_keys(&self) -> FirstKeys {
+        FirstKeys::of(&self.path)
     }
 
     /// The directories in this one that contain `file`.

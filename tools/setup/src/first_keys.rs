@@ -6,11 +6,10 @@
 //! keys.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use keystead_tls::Holder;
 
-use crate::cluster_dir::ClusterDir;
 use crate::error::Result;
 use crate::files;
 use crate::host::AUTHORITY;
@@ -27,46 +26,48 @@ pub(crate) fn initial<'a>(
     (RECORD, lines.collect())
 }
 
-impl ClusterDir {
+/// The record in one cluster directory.
+pub(crate) struct FirstKeys(PathBuf);
+
+impl FirstKeys {
+    pub(crate) fn of(cluster_dir: &Path) -> FirstKeys {
+        FirstKeys(cluster_dir.join(AUTHORITY).join(RECORD))
+    }
+
     /// Records that all earlier keys of `name` are revoked, if it ever had any.
-    pub(crate) fn record_first_key(&self, name: &str, generation: u64) -> Result<()> {
-        let mut keys = self.first_keys()?;
+    pub(crate) fn record(&self, name: &str, generation: u64) -> Result<()> {
+        let mut keys = self.read()?;
         keys.insert(name.to_owned(), generation);
         let lines = keys
             .iter()
             .map(|(name, generation)| line(name, *generation));
-        files::replace(&self.first_keys_file(), &String::from_iter(lines))
+        files::replace(&self.0, &String::from_iter(lines))
     }
 
     /// Records a key that is being replaced, unless an earlier one is known.
-    pub(crate) fn record_replaced_key(&self, holder: &Holder) -> Result<()> {
-        match self.first_keys()?.contains_key(&holder.name) {
+    pub(crate) fn record_replaced(&self, holder: &Holder) -> Result<()> {
+        match self.read()?.contains_key(&holder.name) {
             true => Ok(()),
-            false => self.record_first_key(&holder.name, holder.generation),
+            false => self.record(&holder.name, holder.generation),
         }
     }
 
     /// Whether the holder had a key before its current one. `None` if that is not known.
     pub(crate) fn had_earlier_key(&self, holder: &Holder) -> Result<Option<bool>> {
-        let first = self.first_keys()?.remove(&holder.name);
+        let first = self.read()?.remove(&holder.name);
         Ok(first.map(|generation| generation != holder.generation))
     }
 
     /// A line that was damaged only makes its holder unknown.
-    fn first_keys(&self) -> Result<BTreeMap<String, u64>> {
-        let file = self.first_keys_file();
-        if !files::exists(&file)? {
+    fn read(&self) -> Result<BTreeMap<String, u64>> {
+        if !files::exists(&self.0)? {
             return Ok(BTreeMap::new());
         }
         let parse = |line: &str| {
             let (name, generation) = line.rsplit_once(' ')?;
             Some((name.to_owned(), generation.parse().ok()?))
         };
-        Ok(files::read(&file)?.lines().filter_map(parse).collect())
-    }
-
-    fn first_keys_file(&self) -> PathBuf {
-        self.path.join(AUTHORITY).join(RECORD)
+        Ok(files::read(&self.0)?.lines().filter_map(parse).collect())
     }
 }
 

@@ -124,7 +124,7 @@ impl ClusterDir {
         if let Some(dir) = old_dir {
             self.put_away(dir)?;
         }
-        self.record_first_key(&new.name, generation)?;
+        self.first_keys().record(&new.name, generation)?;
         files::create_private_dir(&new.dir, &contents)?;
         if let Some(primary) = &joining.primary {
             updated.extend(self.link_sites(primary, validity).await?);

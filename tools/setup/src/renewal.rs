@@ -76,7 +76,7 @@ impl ClusterDir {
         }
         for dir in dirs.iter().filter(|_| renewal.new_keys) {
             if let Some(old) = holder_in(dir)? {
-                self.record_replaced_key(&old)?;
+                self.first_keys().record_replaced(&old)?;
             }
         }
         for (file, text) in &renewed {

@@ -68,7 +68,7 @@ impl ClusterDir {
             revocations.push(self.revocation_of(client, name, which).await?);
             if which == Revoked::Superseded
                 && let Some(current) = holder_in(&self.path.join(name))?
-                && self.had_earlier_key(&current)?.is_none()
+                && self.first_keys().had_earlier_key(&current)?.is_none()
             {
                 without_known_key.push(name.clone());
             }
@@ -198,7 +198,9 @@ impl ClusterDir {
             (Some(it), Revoked::Superseded) if it.generation == 0 => {
                 Err(Error::NoGeneration(name.to_owned()))
             }
-            (Some(it), Revoked::Superseded) if self.had_earlier_key(&it)? == Some(false) => {
+            (Some(it), Revoked::Superseded)
+                if self.first_keys().had_earlier_key(&it)? == Some(false) =>
+            {
                 Err(Error::NothingSuperseded(name.to_owned()))
             }
             (Some(it), Revoked::Superseded) => {

@@ -81,7 +81,7 @@ impl ClusterDir {
         let mut dirs = Vec::new();
         for member in &added {
             let generation = self.revoke_member(primary, &member.name).await?;
-            self.record_first_key(&member.name, generation)?;
+            self.first_keys().record(&member.name, generation)?;
             let contents = self.member(member, generation, &cluster, Some(model), validity)?;
             dirs.push((&member.dir, contents));
         }

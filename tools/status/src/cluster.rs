@@ -2,8 +2,8 @@
 
 use keystead_checklist::{Checklist, Outcome};
 
+use crate::check::Check;
 use crate::comparison::Endpoint;
-use crate::evidence::Check;
 use crate::metrics::Metrics;
 use crate::status::Status;
 

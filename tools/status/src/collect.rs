@@ -6,9 +6,9 @@ use futures::future::join_all;
 use keystead_checklist::{Checklist, Outcome};
 use keystead_client::{Client, ConnectOptions, Error};
 
+use crate::check::{Check, Subject};
 use crate::cluster::{Cluster, Member, Reachability};
 use crate::comparison::Endpoint;
-use crate::evidence::{Check, Subject};
 use crate::hashes;
 use crate::probe::{Probe, accepts_connections};
 

@@ -1,42 +1,11 @@
-//! What must be known about each member before its cluster counts as healthy, and the sentences
-//! about what is not.
+//! The sentences about the items of a cluster's checklist that are not confirmed.
 
 use keystead_checklist::Gap;
 
+use crate::check::{Check, Subject};
 use crate::cluster::Cluster;
 use crate::finding::{Finding, Severity};
 use crate::formatting::{distinct, list};
-
-/// One item of a cluster's checklist.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Check {
-    /// What is read.
-    pub subject: Subject,
-    /// The name of the member.
-    pub member: String,
-}
-
-/// What is read from a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
-    /// Its leader, alarms and condition.
-    Status,
-    /// Its certificates, waiting writes and replication lag.
-    Metrics,
-    /// A hash of its data that is comparable with another member's.
-    Data,
-}
-
-impl Subject {
-    /// Its name in sentences.
-    pub fn name(self) -> &'static str {
-        match self {
-            Subject::Status => "status",
-            Subject::Metrics => "metrics",
-            Subject::Data => "data",
-        }
-    }
-}
 
 /// The findings about the items that are unknown. Each failed item has a finding of its own.
 pub(crate) fn unknown(gaps: &[Gap<'_, Check>]) -> Vec<Finding> {

@@ -11,6 +11,7 @@
 //! of [`compare_endpoints`].
 
 mod certificates;
+mod check;
 mod client_certificates;
 mod cluster;
 mod collect;
@@ -32,10 +33,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use keystead_client::{ConnectOptions, Kind};
 
 pub use certificates::{PROFILE_ADVICE, tells_of_ended_certificate, tells_of_missing_profile};
+pub use check::{Check, Subject};
 pub use cluster::{Cluster, Member, Reachability, Space};
 pub use collect::may_call;
 pub use comparison::Endpoint;
-pub use evidence::{Check, Subject};
 pub use finding::{Finding, Severity};
 pub use formatting::percent;
 pub use metrics::Metrics;
