@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use futures::future::join_all;
+use keystead_checklist as checklist;
 use keystead_client::bytes::Bytes;
 use keystead_client::relay::Relay;
 use keystead_client::{CallOptions, Client, Error, Kind, Outcome};
@@ -145,8 +147,26 @@ async fn check_members(context: &Context) -> Result<()> {
         let message = format!("the members cannot be checked{}", String::from_iter(causes));
         CommandError::new(Exit::Error, message)
     })?;
-    let checklist = cluster.check_members(&context.client).await;
+    let mut checklist = cluster.check_members(&context.client).await;
+
+    // Each member has its own flags and its own connection to the source.
+    let voters = cluster.members.iter().filter(|it| !it.is_learner);
+    let asked = voters.filter_map(|member| {
+        let address = cluster.address_of(member)?;
+        Some(async move { (member, replication_at(context, address).await) })
+    });
+    for (member, outcome) in join_all(asked).await {
+        checklist.record(member.name.clone(), outcome);
+    }
     conclude(&checklist, "not all members of the standby are healthy").map(drop)
+}
+
+async fn replication_at(context: &Context, address: &str) -> checklist::Outcome {
+    match async { status(&context.at(address)?).await }.await {
+        Ok(status) if status.problem.is_empty() => checklist::Outcome::Confirmed,
+        Ok(status) => checklist::Outcome::Failed(status.problem),
+        Err(error) => checklist::Outcome::Unknown(error.message().to_owned()),
+    }
 }
 
 fn warn(warnings: &[String]) {

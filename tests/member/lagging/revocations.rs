@@ -21,10 +21,10 @@ async fn a_member_refuses_a_certificate_whose_revocation_it_got_in_a_snapshot() 
     };
     // The first purge shows that the leader no longer sends entries, which would wait in a socket.
     purge().await;
-    site.run(&format!(
-        "--endpoints {} cert revoke cluster app",
-        site.host(1)
-    ));
+    // The command fails if the peers still have their connections to the frozen member.
+    let revoke = format!("--endpoints {} cert revoke cluster app", site.host(1));
+    let (Ok(said) | Err(said)) = site.try_run(&revoke);
+    assert!(said.contains("member m3 of the site admin"), "{said}");
     purge().await;
 
     site.member(3).signal(Signal::CONT);
