@@ -14,6 +14,7 @@ use keystead_proto::replication::{
     AbortRequest, AbortResponse, DemoteRequest, PromoteRequest, PromoteResponse, ResumeRequest,
     StatusRequest, StatusResponse,
 };
+use keystead_status::Member;
 use prost::Message;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -149,14 +150,14 @@ async fn check_members(context: &Context) -> Result<()> {
     })?;
     let mut checklist = cluster.check_members(&context.client).await;
 
-    // Each member has its own flags and its own connection to the source.
-    let voters = cluster.members.iter().filter(|it| !it.is_learner);
-    let asked = voters.filter_map(|member| {
-        let address = cluster.address_of(member)?;
-        Some(async move { (member, replication_at(context, address).await) })
-    });
-    for (member, outcome) in join_all(asked).await {
-        checklist.record(member.name.clone(), outcome);
+    if checklist.verdict().is_ok() {
+        // Each member has its own flags and its own connection to the source.
+        let ask = async |(member, address): (&Member, &str)| {
+            (member.name.clone(), replication_at(context, address).await)
+        };
+        for (name, outcome) in join_all(cluster.responding_voters().map(ask)).await {
+            checklist.record(name, outcome);
+        }
     }
     conclude(&checklist, "not all members of the standby are healthy").map(drop)
 }

@@ -19,26 +19,29 @@ impl Cluster {
     /// Whether each member is fit and serves a linearizable read, by name. Unlike a read of a key,
     /// this also works on a standby. `client` supplies the credentials and the deadline.
     pub async fn check_members(&self, client: &Client) -> Checklist<String> {
-        let names = || self.members.iter().map(|it| it.name.clone());
-        let mut checklist = Checklist::of(names());
-        let outcomes = join_all(self.members.iter().map(|it| self.check(it, client))).await;
-        for (name, outcome) in names().zip(outcomes) {
+        let mut checklist = Checklist::of(self.members.iter().map(|it| it.name.clone()));
+        for member in &self.members {
+            checklist.record(member.name.clone(), fitness(member));
+        }
+        // The quorum may be lost then, and each read would wait for its deadline.
+        if checklist.verdict().is_err() {
+            return checklist;
+        }
+
+        let read = async |(member, address): (&Member, &str)| {
+            let listed = async { client.at(address)?.members().await };
+            (member.name.clone(), Outcome::of(&listed.await))
+        };
+        for (name, outcome) in join_all(self.responding_voters().map(read)).await {
             checklist.record(name, outcome);
         }
         checklist
     }
 
-    async fn check(&self, member: &Member, client: &Client) -> Outcome {
-        if member.is_learner {
-            return Outcome::Excused("a learner is not part of the quorum".to_owned());
-        }
-        let Some(address) = self.address_of(member) else {
-            return member.absence();
-        };
-        if let Some(condition) = member.condition() {
-            return Outcome::Failed(format!("its condition is {condition}"));
-        }
-        Outcome::of(&async { client.at(address)?.members().await }.await)
+    /// The voters that have responded, with their addresses.
+    pub fn responding_voters(&self) -> impl Iterator<Item = (&Member, &str)> {
+        let voters = self.members.iter().filter(|it| !it.is_learner);
+        voters.filter_map(|it| Some((it, self.address_of(it)?)))
     }
 
     /// Whether a majority of the voters take part in consensus and are not among `names`. A single
@@ -67,5 +70,20 @@ impl Cluster {
             client.members().await
         };
         reads.await.is_ok()
+    }
+}
+
+/// What the member's own status says.
+fn fitness(member: &Member) -> Outcome {
+    if member.is_learner {
+        return Outcome::Excused("a learner is not part of the quorum".to_owned());
+    }
+    let Some(status) = &member.status else {
+        return member.absence();
+    };
+    match (&status.condition, status.response.leader) {
+        (Some(condition), _) => Outcome::Failed(format!("its condition is {condition}")),
+        (None, 0) => Outcome::Failed("it knows no leader".to_owned()),
+        (None, _) => Outcome::Confirmed,
     }
 }
