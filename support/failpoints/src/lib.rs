@@ -62,6 +62,8 @@ declare! {
     /// A read joins a read-index round that is already running and may have begun before a write
     /// that the read must see.
     ReuseReadIndex,
+    /// A new leader serves reads before it has committed an entry of its own term.
+    ReadBeforeOwnCommit,
     /// A waiter of the Lock or Election service wins when its predecessor leaves the queue, although
     /// earlier entries remain.
     WinAfterPredecessor,

@@ -38,6 +38,8 @@ pub enum LinkFault {
     PortClosed,
     /// Full-sized packets are dropped, as with a wrong MTU. Only a scripted case has this fault.
     SmallPacketsOnly,
+    /// Like `Late`, for every message and by this time. Only a scripted case has this fault.
+    AllLate(Duration),
 }
 
 impl LinkFault {
@@ -115,6 +117,9 @@ impl NetworkFaults for LinkFaults {
                     |it: &mut crate::coverage::Coverage| &mut it.messages_late,
                     WriteOutcome::Late(Duration::from_millis(random.u64(20..400))),
                 ),
+                LinkFault::AllLate(delay) => {
+                    (|it| &mut it.messages_late, WriteOutcome::Late(delay))
+                }
                 LinkFault::Cut if chance < 6 => (
                     |it| &mut it.connections_cut,
                     WriteOutcome::Cut(random.usize(..bytes)),

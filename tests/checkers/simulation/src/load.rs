@@ -119,26 +119,32 @@ pub async fn read(world: World, at: usize, nth: u64, consensus: Consensus, reade
     let mut random = fastrand::Rng::with_seed(((at as u64) << 8) ^ nth);
     loop {
         tokio::time::sleep(Duration::from_millis(random.u64(1..250))).await;
-        let (load_stopped, acked) = {
-            let facts = world.lock();
-            (facts.load_stopped, facts.acked_revision)
-        };
-        if load_stopped {
+        if world.lock().load_stopped {
             return;
         }
-        let barrier = consensus.read_barrier().await;
-        let found = reader.store().view().revision();
-        let mut facts = world.lock();
-        if barrier.is_err() {
-            continue;
-        }
-        facts.coverage.reads += 1;
-        if found < acked {
-            facts.violated(format!(
-                "a read at m{at} saw revision {found}, but {acked} was acknowledged before"
-            ));
-        }
+        // Faults may refuse a read.
+        read_once(&world, at, &consensus, &reader).await.ok();
     }
+}
+
+/// Makes a linearizable read, which must see every write that was acknowledged before.
+pub async fn read_once(
+    world: &World,
+    at: usize,
+    consensus: &Consensus,
+    reader: &Reader,
+) -> Result<(), Refusal> {
+    let acked = world.lock().acked_revision;
+    consensus.read_barrier().await?;
+    let found = reader.store().view().revision();
+    let mut facts = world.lock();
+    facts.coverage.reads += 1;
+    if found < acked {
+        facts.violated(format!(
+            "a read at m{at} saw revision {found}, but {acked} was acknowledged before"
+        ));
+    }
+    Ok(())
 }
 
 fn put(key: &Bytes, value: &Bytes, lease: i64) -> Record {

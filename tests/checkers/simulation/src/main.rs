@@ -36,6 +36,7 @@ mod log_capture;
 mod lost_leader;
 mod member;
 mod network;
+mod new_leader;
 mod plan;
 mod rules;
 mod run;
@@ -49,7 +50,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-use plan::Plan;
+use plan::{Cases, Plan};
 
 /// Simulates clusters under faults and checks safety rules.
 #[derive(Parser)]
@@ -66,6 +67,9 @@ pub(crate) struct Arguments {
     /// Simulate two lasting faults and an operator's action instead.
     #[arg(long, conflicts_with = "auto_start")]
     pub(crate) pairs: bool,
+    /// Simulate reads on a new leader that does not know the last commit instead.
+    #[arg(long, requires = "seed", conflicts_with_all = ["auto_start", "pairs"])]
+    new_leader: bool,
     /// The number of fixed seeds to run, starting with 1.
     #[arg(long, default_value_t = 50)]
     pub(crate) fixed: u64,
@@ -110,7 +114,14 @@ fn run_auto_start(seed: u64, verbose: bool) -> anyhow::Result<bool> {
 fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
     keystead_randomness::seed(seed);
     let mut plan = Plan::of(seed);
-    plan.has_fault_pair = arguments.pairs;
+    plan.cases = match (arguments.pairs, arguments.new_leader) {
+        (true, _) => Cases::FaultPair,
+        (_, true) => Cases::NewLeader,
+        _ => Cases::All,
+    };
+    if plan.cases == Cases::NewLeader {
+        plan.members = new_leader::MEMBERS;
+    }
     let report = run::run(plan, arguments.verbose)?;
     for violation in &report.violations {
         println!("violation: {violation}");

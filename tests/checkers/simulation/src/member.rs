@@ -75,7 +75,7 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
             let lease_client =
                 leases::run_client(world.clone(), at, consensus.clone(), renewals.clone());
             tokio::task::spawn_local(lease_client);
-            run_commands(world, at, consensus, renewals).await;
+            run_commands(world, at, consensus, reader, renewals).await;
         }
         Err(error) => start_failed(&world, at, &error.to_string()),
     }
@@ -96,7 +96,13 @@ fn start_failed(world: &World, at: usize, error: &str) {
     }
 }
 
-async fn run_commands(world: World, at: usize, consensus: Consensus, renewals: Renewals) {
+async fn run_commands(
+    world: World,
+    at: usize,
+    consensus: Consensus,
+    reader: Reader,
+    renewals: Renewals,
+) {
     let commands = world.lock().hosts[at].commands.clone();
     loop {
         let next = commands.pending.lock().pop_front();
@@ -106,6 +112,7 @@ async fn run_commands(world: World, at: usize, consensus: Consensus, renewals: R
                     world.clone(),
                     at,
                     consensus.clone(),
+                    reader.clone(),
                     renewals.clone(),
                     command,
                 ));
@@ -119,6 +126,7 @@ async fn run_command(
     world: World,
     at: usize,
     consensus: Consensus,
+    reader: Reader,
     renewals: Renewals,
     command: Command,
 ) {
@@ -157,7 +165,7 @@ async fn run_command(
             leases::grant(&world, *id, leases::MAX_TTL_SECS, &consensus).await;
             Ok(())
         }
-        Command::Read => consensus.read_barrier().await,
+        Command::Read => load::read_once(&world, at, &consensus, &reader).await,
         Command::Defragment => consensus.defragment().await.map_err(|_| Refusal::Stopped),
         Command::Stop => {
             consensus.announce_stop();

@@ -183,6 +183,13 @@ impl Network {
         }
     }
 
+    /// Delays each message between two hosts, until all faults end. Only its connection stalls.
+    pub fn make_late(&mut self, sim: &Sim<'_>, (a, b): (usize, usize), delay_ms: u64) {
+        let between = (sim.lookup(Plan::host(a)), sim.lookup(Plan::host(b)));
+        let fault = LinkFault::AllLate(Duration::from_millis(delay_ms));
+        self.link_faults.start(fault, between, u64::MAX);
+    }
+
     /// Holds back all messages between two hosts and later delivers them together.
     pub fn hold(
         &mut self,

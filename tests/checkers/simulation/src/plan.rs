@@ -34,13 +34,23 @@ pub struct Plan {
     pub pause_ms: u64,
     /// Whether the membership changes.
     pub changes_members: bool,
-    /// Whether the run has only the case of `fault_pairs.rs`.
-    pub has_fault_pair: bool,
+    pub cases: Cases,
     election: Duration,
     flush_interval: Duration,
     segment_bytes: u64,
     retained_bytes: u64,
     recent_bytes: usize,
+}
+
+/// What happens in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cases {
+    /// Random faults, and then the scripted cases that the seed chooses.
+    All,
+    /// Only the case of `fault_pairs.rs`.
+    FaultPair,
+    /// Only the case of `new_leader.rs`.
+    NewLeader,
 }
 
 impl Plan {
@@ -55,7 +65,7 @@ impl Plan {
             value_bytes: random.usize(50..2_000),
             pause_ms: random.u64(20..200),
             changes_members: random.u8(..3) > 0,
-            has_fault_pair: false,
+            cases: Cases::All,
             election: Duration::from_millis(random.u64(200..600)),
             flush_interval: Duration::from_millis(random.u64(40..400)),
             segment_bytes: random.u64(2..16) << 10,
@@ -109,7 +119,7 @@ impl Plan {
         };
         Config {
             founders,
-            strict_reconfig_check: self.has_fault_pair,
+            strict_reconfig_check: self.cases == Cases::FaultPair,
             max_learners: 2,
             heartbeat: self.election / 10,
             election_timeout: self.election,

@@ -17,7 +17,7 @@ use crate::leases::SimulatedClock;
 use crate::log_capture;
 use crate::member;
 use crate::network::Network;
-use crate::plan::Plan;
+use crate::plan::{Cases, Plan};
 use crate::scenario::Scenario;
 use crate::world::{Command, Facts, Host, World};
 
@@ -62,9 +62,14 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
     for _ in 0..plan.members {
         add_host(&world, &mut sim, dirs.path());
     }
-    match plan.has_fault_pair {
-        true => run_fault_pair(&world, &mut sim, dirs.path()),
-        false => run_all_faults(&world, &mut sim, dirs.path()),
+    match plan.cases {
+        Cases::All => run_all_faults(&world, &mut sim, dirs.path()),
+        Cases::FaultPair => run_alone(&world, &mut sim, dirs.path(), |it, network| {
+            it.check_fault_pair(network)
+        }),
+        Cases::NewLeader => run_alone(&world, &mut sim, dirs.path(), |it, network| {
+            it.check_new_leader(network)
+        }),
     }
     world.lock().check_acked();
     let hosts = world.lock().hosts.len();
@@ -112,11 +117,17 @@ fn run_all_faults(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     }
 }
 
-fn run_fault_pair(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
+/// Runs one scripted case in a new cluster without load.
+fn run_alone(
+    world: &World,
+    sim: &mut Sim<'_>,
+    dirs: &Path,
+    case: impl FnOnce(&mut Scenario<'_, '_>, &mut Network) -> Option<()>,
+) {
     let mut network = Network::of(world);
     world.lock().load_stopped = true;
     recover(world, sim, dirs);
-    run_cases(world, sim, dirs, |it| it.check_fault_pair(&mut network));
+    run_cases(world, sim, dirs, |it| case(it, &mut network));
 }
 
 /// Runs scripted cases unless a rule is violated, and then requires that the cluster recovers.

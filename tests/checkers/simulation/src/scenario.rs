@@ -1,5 +1,5 @@
 //! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`,
-//! `slowness.rs`, `sick_member.rs` and `fault_pairs.rs`.
+//! `new_leader.rs`, `slowness.rs`, `sick_member.rs` and `fault_pairs.rs`.
 
 use std::ops::RangeInclusive;
 
@@ -114,6 +114,13 @@ impl Scenario<'_, '_> {
             }
         }
     }
+}
+
+/// The revision that the member on a host has applied; 0 while it is down.
+pub fn revision(facts: &Facts, at: usize) -> i64 {
+    facts
+        .member(at)
+        .map_or(0, |(_, reader)| reader.store().view().revision())
 }
 
 pub fn highest_term(facts: &Facts) -> u64 {

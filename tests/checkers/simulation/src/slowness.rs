@@ -17,7 +17,7 @@ use crate::disk::HEALTHY_SYNC_MS;
 use crate::faults::crash;
 use crate::network::Network;
 use crate::plan::Plan;
-use crate::scenario::{SERVICE_MS, Scenario, highest_term};
+use crate::scenario::{SERVICE_MS, Scenario, highest_term, revision};
 use crate::world::{Command, Facts};
 
 const CASES: u64 = 5;
@@ -255,10 +255,4 @@ impl Scenario<'_, '_> {
 
 fn has_revision(facts: &Facts, hosts: &[usize], goal: i64) -> bool {
     hosts.iter().all(|at| revision(facts, *at) >= goal)
-}
-
-fn revision(facts: &Facts, at: usize) -> i64 {
-    facts
-        .member(at)
-        .map_or(0, |(_, reader)| reader.store().view().revision())
 }
