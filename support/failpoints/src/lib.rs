@@ -64,6 +64,8 @@ declare! {
     ReuseReadIndex,
     /// A new leader serves reads before it has committed an entry of its own term.
     ReadBeforeOwnCommit,
+    /// A read-index round gives its position to the reads of the later rounds that overlap it.
+    ConfirmLaterRounds,
     /// A waiter of the Lock or Election service wins when its predecessor leaves the queue, although
     /// earlier entries remain.
     WinAfterPredecessor,

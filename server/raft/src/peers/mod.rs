@@ -53,7 +53,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-pub(crate) use connection::ConnectionError;
+pub(crate) use connection::{ConnectionError, Turn};
 pub(crate) use member_list::is_from_etcd;
 pub use member_list::{MemberList, MemberListError, fetch_member_list};
 

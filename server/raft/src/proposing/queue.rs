@@ -1,7 +1,7 @@
 //! The queue of proposals. Any thread may push; the proposer takes one log entry's worth at a time.
 //!
 //! A full queue refuses nothing. It reports that, and the server then reads no further writes from
-//! its clients. Another member forwards only a few batches at a time.
+//! its clients. Another member forwards only a few megabytes at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -37,6 +37,7 @@ mod lost_leader;
 mod member;
 mod network;
 mod new_leader;
+mod overlapping_reads;
 mod plan;
 mod rules;
 mod run;
@@ -70,6 +71,9 @@ pub(crate) struct Arguments {
     /// Simulate reads on a new leader that does not know the last commit instead.
     #[arg(long, requires = "seed", conflicts_with_all = ["auto_start", "pairs"])]
     new_leader: bool,
+    /// Simulate overlapping reads on a distant follower instead.
+    #[arg(long, requires = "seed", conflicts_with_all = ["auto_start", "pairs", "new_leader"])]
+    overlapping_reads: bool,
     /// The number of fixed seeds to run, starting with 1.
     #[arg(long, default_value_t = 50)]
     pub(crate) fixed: u64,
@@ -114,13 +118,12 @@ fn run_auto_start(seed: u64, verbose: bool) -> anyhow::Result<bool> {
 fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
     keystead_randomness::seed(seed);
     let mut plan = Plan::of(seed);
-    plan.cases = match (arguments.pairs, arguments.new_leader) {
-        (true, _) => Cases::FaultPair,
-        (_, true) => Cases::NewLeader,
-        _ => Cases::All,
-    };
-    if plan.cases == Cases::NewLeader {
-        plan.members = new_leader::MEMBERS;
+    if arguments.pairs {
+        plan.cases = Cases::FaultPair;
+    } else if arguments.new_leader {
+        (plan.cases, plan.members) = (Cases::NewLeader, new_leader::MEMBERS);
+    } else if arguments.overlapping_reads {
+        plan.cases = Cases::OverlappingReads;
     }
     let report = run::run(plan, arguments.verbose)?;
     for violation in &report.violations {

@@ -51,6 +51,8 @@ pub enum Cases {
     FaultPair,
     /// Only the case of `new_leader.rs`.
     NewLeader,
+    /// Only the case of `overlapping_reads.rs`.
+    OverlappingReads,
 }
 
 impl Plan {

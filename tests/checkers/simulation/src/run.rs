@@ -70,6 +70,9 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         Cases::NewLeader => run_alone(&world, &mut sim, dirs.path(), |it, network| {
             it.check_new_leader(network)
         }),
+        Cases::OverlappingReads => run_alone(&world, &mut sim, dirs.path(), |it, network| {
+            it.check_overlapping_reads(network)
+        }),
     }
     world.lock().check_acked();
     let hosts = world.lock().hosts.len();

@@ -48,6 +48,13 @@ fn a_new_leader_reads_what_only_its_predecessor_knew_to_be_committed() {
 }
 
 #[test]
+fn overlapping_reads_see_every_write_that_was_acknowledged_before_them() {
+    for seed in 1..=4 {
+        assert!(simulate(&["--overlapping-reads", "--seed", &seed.to_string()]).success());
+    }
+}
+
+#[test]
 fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
     let seeds = times("KEYSTEAD_SIMULATION_SEEDS", 2, 200);
     for seed in 1..=seeds {
