@@ -15,7 +15,7 @@ use prost::Message;
 use super::client_requests::ClientRequests;
 use super::decode_in_stream;
 use super::lock_queue::{
-    LockQueue, proclaim, resign, session_error, session_lease, wait_failed, without_code,
+    LockQueue, Turn, proclaim, resign, session_error, session_lease, wait_failed, without_code,
 };
 use super::waiting_call::{WaitingCall, respond_to_unary};
 use crate::error::{Code, GrpcStatus};
@@ -134,9 +134,10 @@ impl Election {
                     .await?;
                     written.ok_or_else(|| session_error(NOT_LEADER))?;
                 }
-                queue.wait_until_first(&own).await?;
-                let (_, key) = queue.find(&own).await?;
-                key.map(drop).ok_or_else(|| session_error(NOT_LEADER))
+                match queue.turn(&own).await? {
+                    Turn::Immediate | Turn::Awaited(_) => Ok(()),
+                    Turn::Lost => Err(session_error(NOT_LEADER)),
+                }
             })
             .await;
         if let Err(status) = won {
