@@ -41,7 +41,7 @@ pub(super) async fn start_when_prepared(
 }
 
 /// Proposes what the cluster must have applied before this member serves clients.
-async fn prepare_cluster(member: &LocalMember) -> Result<(), StartError> {
+pub(super) async fn prepare_cluster(member: &LocalMember) -> Result<(), StartError> {
     let published = member_attributes::publish(member).await;
     published.map_err(StartError::Publish)?;
     let secured = auth::required::turn_on(member).await;
@@ -55,6 +55,22 @@ fn spawn(
     queued_changes: mpsc::Receiver<QueuedChange>,
 ) -> io::Result<JoinHandle<()>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
+    let run = run_tasks(member.clone(), lessor, queued_changes);
+    let thread = thread::Builder::new().name("background".into());
+    thread.spawn(move || {
+        runtime.block_on(run);
+        // This waits for a save that is in progress.
+        drop(runtime);
+        token_upkeep::save(&member);
+    })
+}
+
+/// Runs the member's own tasks until it stops.
+pub(super) fn run_tasks(
+    member: Arc<LocalMember>,
+    lessor: Arc<Lessor>,
+    queued_changes: mpsc::Receiver<QueuedChange>,
+) -> impl Future<Output = ()> {
     let mut stopping = member.stopping.clone();
     let revocations = lease::Revocations::new(member.consensus.clone());
     let checkpoints = Checkpoints::new(member.consensus.clone());
@@ -81,16 +97,8 @@ fn spawn(
         memory::trim(member.budget.clone()).boxed(),
         async move { corruption::run(&checked).await }.boxed(),
     ];
-    let run = async move {
+    async move {
         let _aborted_on_drop = JoinSet::from_iter(tasks);
         let _stopped = stopping.wait_for(|stop| *stop).await;
-    };
-
-    let thread = thread::Builder::new().name("background".into());
-    thread.spawn(move || {
-        runtime.block_on(run);
-        // This waits for a save that is in progress.
-        drop(runtime);
-        token_upkeep::save(&member);
-    })
+    }
 }

@@ -15,6 +15,8 @@ mod replica;
 pub(crate) mod restore_guard;
 pub(crate) mod running_member;
 mod shards;
+#[cfg(feature = "simulation")]
+pub(crate) mod simulation;
 pub(crate) mod start_error;
 mod tls;
 mod token_upkeep;

@@ -42,6 +42,16 @@ impl Replica {
             Marker::Compacts.set(&config.data_dir)?;
         }
         member_attributes::check_owner(config, member_id, &consensus.members())?;
+        Ok(Self::observed(config, consensus, reader, observer))
+    }
+
+    /// Passes the state that consensus has started with to the parts that follow the log.
+    pub(super) fn observed(
+        config: &Config,
+        consensus: Consensus,
+        reader: Reader,
+        observer: &ApplyObserver,
+    ) -> Self {
         if config.users_from_certificates || reader.auth_enabled() {
             observer.peer_port.authentication_is_on();
         }
@@ -49,7 +59,7 @@ impl Replica {
         // The lessor needs the stored leases before `started` lets it expire any.
         observer.lessor.adopt(|| reader.leases());
         observer.started(reader.clone());
-        Ok(Self { consensus, reader })
+        Self { consensus, reader }
     }
 }
 

@@ -25,22 +25,7 @@ pub(super) fn start(
     ports: Vec<(Bound, Traffic)>,
     tls: Option<Arc<Handshakes>>,
 ) -> io::Result<Shards> {
-    let config = &member.config;
-    member
-        .reception
-        .send_modify(|it| *it = gate::connections::reception(&member, Duration::ZERO));
-    let limits = ConnectionLimits {
-        reception: member.reception.subscribe(),
-        max_message_bytes: config.max_message_bytes(),
-        max_concurrent_streams: config.max_concurrent_streams,
-        keepalive: config.keepalive,
-        drain: member.drain.clone(),
-        grace: GRACE,
-        certificates: member.certificates.of_clients.clone(),
-        budget: member.budget.clone(),
-        revocations: member.revocations.clone(),
-    };
-
+    let limits = connection_limits(&member);
     let stopping = member.stopping.clone();
     StartShards {
         count: hub_queues.len(),
@@ -56,4 +41,23 @@ pub(super) fn start(
         stopping,
     }
     .start(ports)
+}
+
+/// The limits of the member's client connections, with its reception as of now.
+pub(super) fn connection_limits(member: &LocalMember) -> ConnectionLimits {
+    let config = &member.config;
+    member
+        .reception
+        .send_modify(|it| *it = gate::connections::reception(member, Duration::ZERO));
+    ConnectionLimits {
+        reception: member.reception.subscribe(),
+        max_message_bytes: config.max_message_bytes(),
+        max_concurrent_streams: config.max_concurrent_streams,
+        keepalive: config.keepalive,
+        drain: member.drain.clone(),
+        grace: GRACE,
+        certificates: member.certificates.of_clients.clone(),
+        budget: member.budget.clone(),
+        revocations: member.revocations.clone(),
+    }
 }

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! A seed determines a run completely. `cargo run -p keystead-simulation -- --seed N` repeats it,
-//! and `--verbose` logs every event.
+//! and `--verbose` logs every event. `round_trips` has no faults: it counts what each operation of a
+//! whole member waits for.
 //!
 //! | Component | Simulation |
 //! |---|---|
@@ -39,6 +40,7 @@ mod network;
 mod new_leader;
 mod overlapping_reads;
 mod plan;
+mod round_trips;
 mod rules;
 mod run;
 mod scenario;
@@ -74,6 +76,9 @@ pub(crate) struct Arguments {
     /// Simulate overlapping reads on a distant follower instead.
     #[arg(long, requires = "seed", conflicts_with_all = ["auto_start", "pairs", "new_leader"])]
     overlapping_reads: bool,
+    /// Count the round trips and syncs of each operation instead.
+    #[arg(long, exclusive = true)]
+    round_trips: bool,
     /// The number of fixed seeds to run, starting with 1.
     #[arg(long, default_value_t = 50)]
     pub(crate) fixed: u64,
@@ -93,6 +98,7 @@ fn main() -> ExitCode {
     let passed = match arguments.seed {
         Some(seed) if arguments.auto_start => run_auto_start(seed, arguments.verbose),
         Some(seed) => run_seed(seed, &arguments),
+        None if arguments.round_trips => round_trips::run(),
         None => Ok(seeds::run(&arguments)),
     };
     match passed {

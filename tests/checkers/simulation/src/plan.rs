@@ -17,7 +17,7 @@ pub const MAX_HOSTS: usize = 9;
 /// What a simulated member retains for a reader beyond the size of its store, in place of 64 MiB.
 const TRANSFER_BYTES: u64 = 64 << 10;
 const UNFLUSHED_LIMIT_BYTES: u64 = 1 << 20;
-const CLUSTER: u64 = 0xc1;
+pub const CLUSTER: u64 = 0xc1;
 
 #[derive(Clone, Debug)]
 pub struct Plan {

@@ -55,6 +55,11 @@ fn overlapping_reads_see_every_write_that_was_acknowledged_before_them() {
 }
 
 #[test]
+fn every_operation_stays_within_its_round_trips_and_syncs() {
+    assert!(simulate(&["--round-trips"]).success());
+}
+
+#[test]
 fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
     let seeds = times("KEYSTEAD_SIMULATION_SEEDS", 2, 200);
     for seed in 1..=seeds {
