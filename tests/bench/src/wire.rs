@@ -6,19 +6,21 @@ use std::future::poll_fn;
 use std::io;
 use std::net::{AddrParseError, SocketAddr};
 use std::pin::Pin;
+use std::rc::Rc;
 use std::str::FromStr;
 use std::task::{Context, Poll};
 
 use anyhow::{Context as _, Result, bail};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
-use h2::{RecvStream, SendStream};
+use h2::{Ping, PingPong, RecvStream, SendStream};
 use http::header::{CONTENT_TYPE, HeaderValue, TE};
 use http::{HeaderMap, Method, Request, Uri};
 use keystead_tls::{Allowed, Connector, ConnectorSettings, Protocols, Trust};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 
 /// Length of gRPC's message prefix: one flag byte and a big-endian u32.
 const PREFIX_BYTES: usize = 5;
@@ -95,18 +97,32 @@ pub fn frame(message: &impl Message) -> Bytes {
 
 /// An HTTP/2 connection. Clones share it.
 #[derive(Clone)]
-pub struct Connection(SendRequest<Bytes>);
+pub struct Connection {
+    requests: SendRequest<Bytes>,
+    /// Notified when data arrives, if the connection pings.
+    received: Option<Rc<Notify>>,
+}
 
 impl Connection {
     /// Connects and spawns a local task that drives the connection. Any certificate is accepted.
     pub async fn open(server: Server) -> Result<Connection> {
+        Self::connect(server, None).await
+    }
+
+    /// Like [`open`](Self::open), for a connection that pings as Go's gRPC client does to measure the
+    /// bandwidth: whenever data arrives, unless its last ping is unanswered.
+    pub async fn open_with_pings(server: Server) -> Result<Connection> {
+        Self::connect(server, Some(Rc::default())).await
+    }
+
+    async fn connect(server: Server, received: Option<Rc<Notify>>) -> Result<Connection> {
         let Server { address, encrypted } = server;
         let socket = TcpStream::connect(address)
             .await
             .with_context(|| format!("connect to {address}"))?;
         socket.set_nodelay(true)?;
         if !encrypted {
-            return Self::over(socket).await;
+            return Self::over(socket, received).await;
         }
         let tls = Connector::new(ConnectorSettings {
             revocation_list: None,
@@ -117,20 +133,30 @@ impl Connection {
             protocols: Protocols::default(),
             alpn: vec!["h2".to_owned()],
         })?;
-        Self::over(tls.connect("localhost", socket).await?).await
+        Self::over(tls.connect("localhost", socket).await?, received).await
     }
 
-    async fn over(socket: impl AsyncRead + AsyncWrite + Unpin + 'static) -> Result<Connection> {
-        let (send, connection) = h2::client::Builder::new()
+    async fn over(
+        socket: impl AsyncRead + AsyncWrite + Unpin + 'static,
+        received: Option<Rc<Notify>>,
+    ) -> Result<Connection> {
+        let (requests, mut connection) = h2::client::Builder::new()
             .initial_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .handshake(Unvectored(socket))
             .await?;
+        let pings = received.clone().zip(connection.ping_pong());
         tokio::task::spawn_local(async move {
             // The pending calls report the error.
-            let _ = connection.await;
+            match pings {
+                Some((received, pings)) => tokio::select! {
+                    _ = connection => {}
+                    () = ping_after_data(&received, pings) => {}
+                },
+                None => drop(connection.await),
+            }
         });
-        Ok(Connection(send))
+        Ok(Connection { requests, received })
     }
 
     /// Makes a unary call. `message` has gRPC's prefix, the returned response has none.
@@ -148,13 +174,24 @@ impl Connection {
 
     /// Opens a bidirectional stream.
     pub async fn stream(&mut self, rpc: &Rpc) -> Result<Stream> {
-        poll_fn(|context| self.0.poll_ready(context)).await?;
-        let (response, send) = self.0.send_request(rpc.request(), false)?;
+        poll_fn(|context| self.requests.poll_ready(context)).await?;
+        let (response, send) = self.requests.send_request(rpc.request(), false)?;
         Ok(Stream {
             send,
             state: ResponseState::Waiting(response),
             messages: Deframer::default(),
+            received: self.received.clone(),
         })
+    }
+}
+
+/// Returns when the connection has failed.
+async fn ping_after_data(received: &Notify, mut pings: PingPong) {
+    loop {
+        received.notified().await;
+        if pings.ping(Ping::opaque()).await.is_err() {
+            return;
+        }
     }
 }
 
@@ -201,6 +238,7 @@ pub struct Stream {
     send: SendStream<Bytes>,
     state: ResponseState,
     messages: Deframer,
+    received: Option<Rc<Notify>>,
 }
 
 impl Stream {
@@ -231,6 +269,9 @@ impl Stream {
                     let chunk = chunk?;
                     body.flow_control().release_capacity(chunk.len())?;
                     self.messages.chunk = chunk;
+                    if let Some(received) = &self.received {
+                        received.notify_waiters();
+                    }
                 }
                 None => {
                     let trailers = poll_fn(|context| body.poll_trailers(context)).await?;

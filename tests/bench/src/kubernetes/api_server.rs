@@ -40,7 +40,7 @@ impl ApiServer {
     pub async fn connect(server: Server, objects: Rc<Objects>) -> Result<ApiServer> {
         let mut connections = Vec::new();
         for _ in Kind::ALL {
-            connections.push(Connection::open(server).await?);
+            connections.push(Connection::open_with_pings(server).await?);
         }
         let rpcs = Rpcs {
             range: Rpc::new(server, "/etcdserverpb.KV/Range")?,
