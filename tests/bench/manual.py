@@ -29,9 +29,9 @@ class Page:
     def row(self, command: str, title: str) -> dict[str, str]:
         """The cells of the section's first row with this title, by the heads of their columns."""
         for table in TABLE.finditer(self._section(command)["body"]):
-            for row in map(_cells, table["rows"].splitlines()):
+            for row in map(cells, table["rows"].splitlines()):
                 if row[0] == title:
-                    return dict(zip(_cells(table["head"]), row, strict=True))
+                    return dict(zip(cells(table["head"]), row, strict=True))
         raise LookupError(f"the tables of `{command}` have no row {title!r}")
 
     def replace_tables(self, command: str, output: str) -> None:
@@ -59,5 +59,5 @@ class Page:
         return self.file.read_text("utf-8")
 
 
-def _cells(line: str) -> list[str]:
+def cells(line: str) -> list[str]:
     return [cell.strip() for cell in line.split("|")[1:-1]]

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +28,7 @@ def commands(with_etcd: bool = True) -> dict[str, list[str]]:
     return {"etcd": [str(build_oracle() / "etcd")]} | ours if with_etcd else ours
 
 
-def generator(targets: list["Server"], measured: list["Server"], *arguments: str) -> list[str]:
+def generator(targets: Sequence[Member], measured: Sequence[Member], *arguments: str) -> list[str]:
     """The command that calls `targets`, and reports what the processes of `measured` have used."""
     endpoints = ",".join(server.endpoint for server in targets)
     pids = [f"--pid={server.pid}" for server in measured]
