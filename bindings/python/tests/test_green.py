@@ -287,6 +287,42 @@ def test_background_work_outlives_the_native_thread_that_started_it(
     run(WAITING + textwrap.dedent(program), keystead_member.endpoint, prefix)
 
 
+@pytest.mark.parametrize("is_patched_first", [True, False])
+def test_a_background_thread_imports_nothing_for_its_hub(
+    is_patched_first: bool, keystead_member: Any, prefix: str
+) -> None:
+    """Concurrent imports deadlock threads that have no hub yet, but only once in a hundred runs."""
+    imports = [PATCHES["gevent"], "import keystead"]
+    program = f"""
+        import sys, warnings
+        from _thread import get_native_id, start_new_thread
+        from time import sleep
+        from traceback import walk_stack
+        warnings.simplefilter("ignore")
+        {"; ".join(imports if is_patched_first else reversed(imports))}
+        import os
+        kept, importers = [], set()
+
+        class Finder:
+            def find_spec(name, *_):
+                if any("gevent" in frame.f_code.co_filename for frame, _ in walk_stack(sys._getframe())):
+                    importers.add("starter" if get_native_id() == kept[0] else name)
+
+        def start():
+            kept.append(get_native_id())
+            client = keystead.Client(sys.argv[1], namespace=sys.argv[2], deadline=60)
+            kept.append(client.register("s", "a:1", check=lambda: True))
+
+        sys.meta_path.insert(0, Finder)
+        start_new_thread(start, ())
+        while len(kept) < 2:
+            sleep(0.01)
+        print(*importers, flush=True)
+        os._exit(0)
+    """
+    assert run(program, keystead_member.endpoint, prefix) == ([] if is_patched_first else ["starter"])
+
+
 def test_a_native_thread_leaves_no_descriptor_of_its_hub(keystead_member: Any, prefix: str) -> None:
     program = """
         def start_callbacks():

@@ -41,6 +41,15 @@ class Gevent:
         return sys.modules["gevent.monkey"].get_original("_thread", name)
 
     @staticmethod
+    def prepare_hubs() -> None:
+        """Loads the settings for which the first hub would import a module.
+
+        Two native threads deadlock if they do that at once: the patched lock of an import needs a hub to wait.
+        """
+        for setting in ("loop", "format_context"):
+            getattr(sys.modules["gevent"].config, setting)
+
+    @staticmethod
     def run_with_hub(work: Callable[[], None]) -> None:
         """Gives a new native thread a hub for `work`, and frees that at the end."""
         hub = sys.modules["gevent"].get_hub()
@@ -92,6 +101,10 @@ class Eventlet:
     @staticmethod
     def original(name: str) -> Any:
         return getattr(sys.modules["eventlet.patcher"].original("_thread"), name)
+
+    @staticmethod
+    def prepare_hubs() -> None:
+        """Does nothing, because eventlet leaves the locks of imports native."""
 
     @staticmethod
     def run_with_hub(work: Callable[[], None]) -> None:

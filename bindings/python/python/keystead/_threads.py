@@ -42,6 +42,7 @@ class _NativeThread:
     def __init__(self, library: _green.Library, name: str, work: Callable[[], None]) -> None:
         self._id: int | None = None
         self._is_alive = True
+        library.prepare_hubs()
         library.original("start_new_thread")(self._run, (library, name, work))
 
     def _run(self, library: _green.Library, name: str, work: Callable[[], None]) -> None:
@@ -91,6 +92,10 @@ def _in_child() -> None:
     global _main_id
     _main_id = threading.get_native_id()
 
+
+# Later, the thread that starts background work could meet the application's first hub on another thread.
+if _library := _green.patcher():
+    _library.prepare_hubs()
 
 if sys.platform != "win32":
     # Unlike the handlers of `_forks.py`, this always runs on the thread that has forked.
