@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::deployment::{Health, Login, Topology};
 use super::events::Event;
-use super::{SITE_SIZE, network, until_spares};
+use super::{SITE_SIZE, network};
 use crate::SessionState;
 use crate::simulation::{millis, secs, with_seed};
 
@@ -24,7 +24,7 @@ fn a_slow_response_does_not_postpone_the_next_renewal() {
             let deployment = network::deploy(topology, Login::None, Duration::ZERO);
             let session = deployment.client().session(TTL).await;
             let session = session.expect("it is healthy");
-            until_spares(&deployment).await;
+            deployment.until_spares().await;
 
             deployment.costs.cpus[0].set_time_per_unit(millis(1000));
             sleep(millis(10_000)).await;
@@ -53,7 +53,7 @@ fn a_holder_whose_two_members_hang_dials_with_time_left_for_a_slow_handshake() {
             let deployment = network::deploy(topology, Login::Certificate, Duration::ZERO);
             let client = deployment.client();
             let session = client.session(TTL).await.expect("it is healthy");
-            until_spares(&deployment).await;
+            deployment.until_spares().await;
             sleep(millis(4000)).await;
 
             deployment.change(|state| state.dials = 0);
@@ -86,7 +86,7 @@ fn a_call_does_not_wait_long_for_the_spare_of_a_former_session() {
         deployment.change(|state| state.listed = vec![0]);
         let session = client.session(TTL).await.expect("it is healthy");
         deployment.change(|state| state.listed = vec![1]);
-        until_spares(&deployment).await;
+        deployment.until_spares().await;
         session.close().await.expect("it is healthy");
         drop(session);
         sleep(secs(1)).await;

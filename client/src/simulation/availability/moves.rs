@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::application::Application;
 use super::deployment::{Deployment, Health, Login, Route, Topology};
 use super::events::{Event, drain};
-use super::{Application, SITE_SIZE, WAN, network, until_spares};
+use super::{SITE_SIZE, WAN, network};
 use crate::simulation::{in_virtual_time, secs};
 use crate::{Client, KeyRange, Notice, Watch};
 
@@ -42,7 +43,7 @@ async fn unnoticed(
                 .await
                 .expect("it is healthy"),
         );
-        until_spares(deployment).await;
+        deployment.until_spares().await;
     }
     let event = async {
         sleep(secs(2)).await;

@@ -1,0 +1,115 @@
+//! Checks that calls get a connection when DNS is slow, streams are scarce, or members do not serve.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use keystead_harness::seed;
+use tokio::time::sleep;
+
+use super::application::Application;
+use super::deployment::{Health, Login, Route, Topology};
+use super::events::Event;
+use super::{WAN, network};
+use crate::simulation::{in_virtual_time, secs, with_seed};
+use crate::{KeyRange, Range};
+
+#[test]
+fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
+    for topology in [Topology::MemberList, Topology::ChangingName] {
+        for (lookup_time, limit) in [(secs(0), secs(1)), (secs(5), secs(9))] {
+            in_virtual_time(async {
+                let deployment = network::deploy(topology, Login::Certificate, WAN);
+                deployment.change(|state| {
+                    (state.lookup_time, state.has_broken_ipv6) = (Some(lookup_time), true)
+                });
+                let client = deployment.client().with_deadline(limit);
+                client.ready().await.expect("IPv4 works");
+            });
+        }
+    }
+}
+
+#[test]
+fn resolvers_leave_streams_for_keepalives_and_calls() {
+    for (max_streams, resolvers, connections) in [(100, 120, 2), (4, 10, 4), (1, 3, 6)] {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::GrpcProxy, Login::None, WAN);
+            deployment.change(|state| state.max_streams = max_streams);
+            let client = deployment.client();
+            let resolvers = join_all((0..resolvers).map(|_| client.resolve("api"))).await;
+            let guard = client.lock("x").lock().await.expect("it is free");
+            // Before the search for a spare.
+            sleep(Duration::from_millis(1500)).await;
+            assert_eq!(deployment.state.borrow().dials, connections);
+            sleep(secs(10)).await;
+
+            Event::ProxyRestart.happen(&deployment).await;
+            sleep(secs(11)).await;
+            assert!(guard.held());
+            client
+                .put("api/a:1", r#"{"Addr":"a:1"}"#)
+                .await
+                .expect("a stream is left");
+            sleep(secs(1)).await;
+            for resolver in resolvers {
+                let endpoints = resolver.and_then(|it| it.endpoints());
+                assert_eq!(endpoints.expect("it works").len(), 1);
+            }
+        });
+    }
+}
+
+#[test]
+fn calls_use_whichever_open_connection_recovers_when_no_new_one_can_be_made() {
+    for (case, seed) in (0..8).cycle().take(32).zip(seed()..) {
+        let (hangs, recovering) = ([case & 1 != 0, case & 2 != 0], case / 4);
+        with_seed(seed, async {
+            let routes = vec![Route::Member(0), Route::Member(1)];
+            let deployment = network::deploy_routes(routes, Login::None, WAN);
+            let client = deployment.client();
+            let _session = client.session(secs(60)).await.expect("it is healthy");
+            sleep(secs(5)).await;
+
+            deployment.change(|state| state.accepts_connections = false);
+            for (member, hangs) in hangs.into_iter().enumerate() {
+                match hangs {
+                    true => deployment.set_health(member, Health::Silent),
+                    false => deployment.change(|state| state.cut_off.push(member)),
+                }
+            }
+            let hasty = client.with_deadline(secs(1));
+            for _ in 0..3 {
+                hasty.put("k", "").await.expect_err("neither member serves");
+            }
+
+            deployment.set_health(recovering, Health::Up);
+            deployment.change(|state| state.cut_off.retain(|it| *it != recovering));
+            let put = client.with_deadline(secs(4)).put("k", "").await;
+            assert!(put.is_ok(), "{hangs:?}, {recovering}: {put:?}");
+        });
+    }
+}
+
+#[test]
+fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::None, Duration::ZERO);
+        let client = deployment.client();
+        let _application = Application::start(client.clone(), 0)
+            .await
+            .expect("it is healthy");
+        deployment.change(|state| state.leader = None);
+        for _ in 0..60 {
+            sleep(secs(1)).await;
+            let read = Range {
+                serializable: true,
+                ..Range::new(KeyRange::key("k"))
+            };
+            let hasty = client.with_deadline(Duration::from_millis(200));
+            hasty.range(read).await.expect("it needs no leader");
+        }
+        let dials = deployment.state.borrow().dials;
+        // The pauses double from a second or two to 16 s.
+        assert!(dials <= 3 + 7, "{dials} dials in a minute");
+    });
+}
