@@ -7,7 +7,7 @@
 //! |-------------------|------------------------------------------------------------------|
 //! | 1.5 s             | The renewal is late, and is repeated on the spare.               |
 //! | 2 s               | If TCP has not acknowledged that, the client dials.              |
-//! | 3.5 to 4.2 s      | Otherwise the spare's probation ends, and the client dials.      |
+//! | 3.5 to 4 s        | Otherwise the spare's probation ends, and the client dials.      |
 //! | 5.7 to 6 s        | The session is lost.                                             |
 
 use std::ops::Range;
@@ -55,9 +55,6 @@ pub(crate) const SESSION_RETRY_DELAY: Duration = millis(500);
 /// all holders of the failed member arrive at once.
 /// Check: `a_holder_whose_two_members_hang`.
 pub(super) const SPARE_PROBATION: Range<Duration> = secs(2)..millis(2500);
-/// The same if its failure would suggest a lost quorum, in which dials only add load. It does not apply
-/// to a spare that leaves a ping unanswered. Check: `bench`, without a quorum.
-pub(super) const LONG_SPARE_PROBATION: Range<Duration> = millis(2500)..millis(2700);
 /// The same for a new connection to a member. It doubles with each handshake.
 pub(super) const NEW_CONNECTION_PROBATION: Range<Duration> = secs(1)..secs(2);
 /// The pause before a renewal is repeated on a connection that already has a late one.
