@@ -127,7 +127,7 @@ impl Policy {
         if fault == Fault::WrongCluster {
             self.endpoints
                 .update(&address, |it| it.is_wrong_cluster = true);
-            self.shorten_handshake_backoff();
+            self.failover.has_met_wrong_cluster = true;
         }
 
         // Suspect connections take turns. Check: `calls_use_whichever_open_connection_recovers`.
