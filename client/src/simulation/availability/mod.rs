@@ -7,6 +7,7 @@ mod application;
 mod calls;
 mod costs;
 mod deployment;
+mod dial_order;
 mod events;
 mod generated;
 mod margins;

@@ -67,6 +67,7 @@ impl Channel {
         };
         let member = match self.ask(&connection, path).await {
             Ok(response) => member_of(response),
+            Err(failure) if failure.is_refused_by_role() => return Probe::WrongCluster,
             Err(_) => return Probe::Failed,
         };
         if member == self.balancer.read(Policy::active_member) {

@@ -81,6 +81,16 @@ impl Address {
     }
 
     /// The endpoint as the user wrote it.
+    /// What a dial connects to. `None` for a Unix socket, and for a host name before its lookup.
+    pub(crate) fn socket(&self) -> Option<SocketAddr> {
+        match &self.target {
+            Target::Tcp(host, port) => self
+                .resolved
+                .or_else(|| Some(SocketAddr::new(host.parse().ok()?, *port))),
+            Target::Unix(_) => None,
+        }
+    }
+
     pub(crate) fn name(&self) -> &str {
         &self.name
     }

@@ -118,6 +118,8 @@ pub(crate) enum Probe {
     Serves(Member),
     /// It is the active connection's member, and the cluster has no other.
     OnlyMember,
+    /// Its cluster is no primary.
+    WrongCluster,
     Failed,
 }
 

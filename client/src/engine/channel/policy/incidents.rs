@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Policy;
 use super::connections::State;
+use super::endpoints::Role;
 use super::event::{Closure, Fault};
 use super::probation::Probation;
 use super::timing::STABLE_AGE;
@@ -126,7 +127,7 @@ impl Policy {
         self.set_state(index, State::Suspect(fault));
         if fault == Fault::WrongCluster {
             self.endpoints
-                .update(&address, |it| it.is_wrong_cluster = true);
+                .update(&address, |it| it.role = Role::WrongCluster);
             self.failover.has_met_wrong_cluster = true;
         }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::net::SocketAddr;
 
 use super::connections::MAX_CONNECTIONS;
+use super::endpoints::Role;
 use super::*;
 
 const TTL: Duration = Duration::from_secs(10);
@@ -338,7 +339,7 @@ fn every_endpoint_is_tried_before_any_is_tried_again_and_standbys_last() {
         script
             .policy
             .endpoints
-            .update(&standby, |it| it.is_wrong_cluster = true);
+            .update(&standby, |it| it.role = Role::WrongCluster);
     }
     script.tell(Event::Began(Need::Call));
     let members = Vec::from_iter(script.dialled.iter().filter_map(|(_, it)| own_member(it)));
@@ -417,7 +418,7 @@ fn the_addresses_of_a_name_are_tried_in_random_order_with_alternating_families()
 #[test]
 fn a_refusal_at_one_address_does_not_hide_the_handshake_error_at_another() {
     let mut endpoints = Script::new(1, own_member).policy.endpoints;
-    endpoints.resolve(&address(0), &dual_stack(), &mut Rng::with_seed(0));
+    endpoints.resolve(&address(0), &dual_stack(), &[], &mut Rng::with_seed(0));
     let [ipv6, ipv4] = [0, 3].map(|it| address(0).at(dual_stack()[it]));
     endpoints.update(&ipv4, |it| it.unreachable = Some(Unreachable::Handshake));
     assert!(endpoints.is_explained_by(&ipv4, Unreachable::Handshake));
