@@ -32,9 +32,15 @@ pub(super) const MOVE_ATTEMPT_DELAY: Duration = secs(14);
 /// The limit of the pauses that double with each handshake. Within the promised 16 s, it leaves time to
 /// get past addresses that do not respond. Check: `generated`.
 pub(super) const MAX_HANDSHAKE_PAUSE: Duration = secs(14);
+/// Between handshakes while a cluster refuses calls, once their burst is spent. The manual allows one
+/// every 7 s.
+pub(super) const STEADY_HANDSHAKE_PAUSE: Range<Duration> = secs(8)..secs(10);
 /// How long an address that has left a dial unanswered comes last. Proxies send GOAWAY every few
 /// seconds under load, and each would otherwise stall the calls for an attempt.
 pub(super) const SILENCE_MEMORY: Duration = secs(60);
+/// How much later an address has its next turn while a standby responds on a connection to it. That
+/// connection would show a promotion, so only a load balancer needs another dial. Check: `bounds`.
+pub(super) const REFUSING_CONNECTION_HANDICAP: Duration = secs(60);
 /// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
 /// little: a member without a leader serves some calls and refuses the others.
 /// Check: `a_server_that_fails_at_once`.
