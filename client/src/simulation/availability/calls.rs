@@ -30,6 +30,21 @@ fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
 }
 
 #[test]
+fn a_new_client_keeps_dialling_a_load_balancer_that_picks_a_frozen_member() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+        deployment.change(|state| (state.listed, state.health[0]) = (vec![0], Health::Silent));
+        let unlist = async {
+            sleep(Duration::from_millis(6500)).await;
+            deployment.change(|state| state.listed = vec![1]);
+        };
+        let client = deployment.client();
+        let (read, ()) = tokio::join!(client.get("k"), unlist);
+        read.expect("a dial reaches the other member");
+    });
+}
+
+#[test]
 fn resolvers_leave_streams_for_keepalives_and_calls() {
     for (max_streams, resolvers, connections) in [(100, 120, 2), (4, 10, 4), (1, 3, 6)] {
         in_virtual_time(async {
@@ -111,5 +126,23 @@ fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
         let dials = deployment.state.borrow().dials;
         // The pauses double from a second or two to 16 s.
         assert!(dials <= 3 + 7, "{dials} dials in a minute");
+    });
+}
+
+#[test]
+fn a_call_waits_for_a_busy_member_instead_of_dialling() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::None, WAN);
+        let client = deployment.client_with(|it| it.spare_connection(false));
+        let _session = client.session(secs(120)).await.expect("it is healthy");
+        // A renewal in this time shows that the member is busy.
+        deployment.change(|state| state.response_delay = Duration::from_millis(900));
+        for _ in 0..50 {
+            client.get("k").await.expect("it is only slow");
+        }
+
+        deployment.change(|state| state.response_delay = secs(5));
+        client.get("k").await.expect("it is only slow");
+        assert_eq!(deployment.state.borrow().dials, 1);
     });
 }

@@ -82,7 +82,7 @@ impl Policy {
         match incident {
             Incident::Failed(fault) => Reaction {
                 begins_failover: is_serving && is_stable,
-                // Check: `bench`, without a quorum.
+                // Check: `leaves_the_handshakes_to_others`.
                 postpones_spare: is_serving && is_stable,
                 opens_failover_window: false,
                 // Only a dial reaches another cluster. Check: `a_holder_reaches_a_promoted_site`.
@@ -117,7 +117,7 @@ impl Policy {
         self.explain(&address, fault.explanation());
 
         // A connection that may lead to the same member is no alternative.
-        // Check: `a_holder_without_a_spare_gets_past_a_member_that_stalls`.
+        // Check: `a_holder_without_a_spare_gets_past_a_member_that_stalls`, in the long run.
         for other in 1..self.open.len() {
             let it = &self.open[other];
             if it.state == State::Spare && (it.member.is_none() || it.member == member) {
@@ -144,7 +144,7 @@ impl Policy {
             self.failover.left = Some(closed.address);
         }
         if self.open.is_empty() {
-            // The server may have restarted. Check: `every_call_ends_in_time`.
+            // The server may have restarted. Check: `a_long_outage_does_not_delay_the_dial`.
             self.shorten_handshake_backoff();
         }
     }

@@ -199,6 +199,52 @@ fn a_crash_moves_the_client_to_its_spare_and_the_next_one_comes_later() {
 }
 
 #[test]
+fn after_a_fault_the_search_for_a_spare_leaves_the_handshakes_to_others_for_a_minute() {
+    let mut script = Script::holder(1, |_| Some(0));
+    script.tell(Event::Failed(script.active(), Fault::NoLeader));
+    script.call();
+    script.dialled.clear();
+    script.pass(secs(59));
+    assert_eq!(script.dialled.len(), 0);
+}
+
+#[test]
+fn a_renewal_is_not_repeated_before_the_client_can_send_it_elsewhere() {
+    let mut script = Script::holder(3, own_member);
+    script.dialled.clear();
+    script.tell(Event::Failed(script.active(), Fault::Silent));
+    script.tell(Event::Began(Need::Renewal));
+    let hedge = script.policy.hedge(secs(5), script.policy.now);
+    script.pass(hedge.delay);
+    assert_eq!(script.dialled.len(), 1);
+}
+
+#[test]
+fn the_last_moments_of_a_lease_cause_no_burst_of_renewals() {
+    let policy = Script::holder(3, own_member).policy;
+    let (mut remaining, mut renewals) = (secs(1), 0);
+    while remaining > Duration::from_millis(1) {
+        remaining = remaining.saturating_sub(policy.hedge(remaining, policy.now).delay);
+        renewals += 1;
+    }
+    assert!(renewals <= 4, "{renewals} renewals in a second");
+}
+
+#[test]
+fn a_failover_reads_the_endpoints_again_before_its_first_dial() {
+    let mut script = Script::new(3, own_member);
+    script.call();
+    let (active, now) = (script.active(), script.policy.now);
+    script
+        .policy
+        .handle(Event::Closed(active, Closure::Broken), now);
+    assert_eq!(
+        script.policy.handle(Event::Began(Need::Call), now),
+        [Action::List]
+    );
+}
+
+#[test]
 fn a_silent_connection_to_the_only_reachable_member_gets_another_at_once() {
     let mut script = Script::holder(3, |it| own_member(it).filter(|it| *it == 0));
     script.tell(Event::Failed(script.active(), Fault::Silent));

@@ -24,13 +24,13 @@ const fn secs(count: u64) -> Duration {
 // Dials.
 
 /// The wait for a TCP connection before the next address is dialled too. RFC 8305 recommends it.
-/// Checks: `a_drain_costs_one_dial`; `frequent_goaways_do_not_each_stall`.
+/// Check: `frequent_goaways_do_not_each_stall`.
 pub(super) const CONNECT_ATTEMPT_DELAY: Duration = millis(250);
 /// The same for a handshake while the old connection still works, as after a GOAWAY. A member that
 /// drains for 30 s leaves time for two.
 pub(super) const MOVE_ATTEMPT_DELAY: Duration = secs(14);
 /// The limit of the pauses that double with each handshake. Within the promised 16 s, it leaves time to
-/// get past addresses that do not respond. Check: `generated`.
+/// get past addresses that do not respond. Check: `a_proxy_that_closes_every_connection`.
 pub(super) const MAX_HANDSHAKE_PAUSE: Duration = secs(14);
 /// Between handshakes while a cluster refuses calls, once their burst is spent. The manual allows one
 /// every 7 s.
@@ -75,12 +75,12 @@ pub(super) const LATE_RENEWAL_PAUSE: Range<Duration> = secs(1)..secs(2);
 /// renewals are repeated as late as possible.
 pub(super) const FAILOVER_WINDOW: Duration = secs(14);
 /// No renewal or login is repeated sooner, however little of the lease is left.
-/// Check: `an_expiring_lease_is_not_renewed_ever_faster`.
+/// Check: `the_last_moments_of_a_lease`.
 pub(in crate::engine::channel) const MIN_HEDGE_DELAY: Duration = millis(250);
 /// A renewal that takes this long indicates a busy member. Check: `a_rolling_restart_at_half_load`.
 pub(super) const SLOW_ROUND_TRIP: Duration = millis(250);
 /// The most by which the liveness checks of a busy member are delayed. With the default keepalive, a
-/// call then still leaves a dead connection before its deadline. Check: `a_busy_cluster_recovers`.
+/// call then still leaves a dead connection before its deadline.
 pub(super) const MAX_GRACE: Duration = secs(2);
 /// Limits a ping, and a probe with its dial. Nothing depends on their speed.
 /// Check: `a_probe_that_a_proxy_gives_to_a_silent_member`.
@@ -94,7 +94,7 @@ pub(super) const PING_INTERVAL: Duration = secs(1);
 /// Check: `only_a_session_that_lasts_has_a_spare`.
 pub(super) const FIRST_SPARE_DELAY: Range<Duration> = secs(2)..secs(4);
 /// The pause after the first attempt to find a spare. It doubles with each further one.
-/// Check: `generated`.
+/// Check: `bounds`.
 pub(super) const SPARE_RETRY_DELAY: Range<Duration> = secs(1)..secs(2);
 /// Between the probes of a spare. Proxies commonly close a connection after 50 or 60 idle seconds.
 /// Check: `frequent_goaways_do_not_prevent_a_spare`.
@@ -103,5 +103,5 @@ pub(super) const SPARE_PROBE_INTERVAL: Range<Duration> = secs(40)..secs(48);
 /// a rolling restart or other clients need.
 pub(super) const SPARE_REPLACEMENT_DELAY: Range<Duration> = secs(60)..secs(300);
 /// Before each attempt to return to the first member.
-/// Checks: `a_client_stays_if_its_first_member`; `a_drain_costs_one_dial`.
+/// Check: `a_drain_costs_one_dial`.
 pub(super) const REBALANCING_INTERVAL: Range<Duration> = secs(60)..secs(300);
