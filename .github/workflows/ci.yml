@@ -32,7 +32,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-version: 2.9.0-0, init-shell: none }
       - run: tests/run lints
       - run: rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-musl && tests/release/platforms/typecheck
@@ -50,7 +50,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-go@v6
         with: { go-version: "1.26", cache: false }
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-version: 2.9.0-0, init-shell: none }
       # The tests run as root, because they create network namespaces, cgroups and mounts. Inside a user namespace, root has no
       # privileges over other users' files, so it must own the checkout and be allowed to reach it.
@@ -124,7 +124,7 @@ jobs:
       - run: packaging/release ${{ matrix.platform }}
       - if: matrix.platform != 'windows-x86_64'
         run: tests/release/platforms/scenario target/packages ${{ matrix.platform }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: part-${{ matrix.platform }}
           path: target/packages
@@ -136,12 +136,12 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: { pattern: part-*, path: target/parts }
       # Two parts contain the Debian package that has no processor. Merged during the download, both would write it at once.
       - run: mkdir target/packages && for part in target/parts/*; do cp "$part"/* target/packages; done
       - run: packaging/release --assemble
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with: { name: release, path: target/packages }
 
   use:
@@ -162,7 +162,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: { name: release, path: release }
       - if: runner.os != 'Windows'
         run: python tests/release/platforms/lock_example.py release ${{ matrix.platform }}

@@ -53,7 +53,7 @@ jobs:
           tags=$(gh release list --exclude-drafts --limit 1000 --json tagName --jq '.[].tagName')
           if grep -qxF "$GITHUB_REF_NAME" <<< "$tags"; then echo found=true >> "$GITHUB_OUTPUT"; fi
       - if: steps.existing.outputs.found != 'true'
-        uses: actions/download-artifact@v5
+        uses: actions/download-artifact@v7
         with: { name: release, path: release }
       - if: steps.existing.outputs.found != 'true'
         uses: actions/attest-build-provenance@v3
@@ -77,7 +77,7 @@ jobs:
     environment: pypi-${{ matrix.project }}
     permissions: { id-token: write }
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: { name: release, path: release }
       - run: mkdir dist && mv release/"${PROJECT//-/_}"-*.whl dist
         env:
@@ -94,12 +94,12 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: { name: release, path: release }
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@v5
         with: { version: v4.2.0 }
       # buildah, skopeo and helm also read Docker's credentials.
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
@@ -133,7 +133,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: { name: release, path: release }
       # The staging service passes the files on to Maven Central only on request, which must come from the same IP address.
       - run: |
