@@ -111,6 +111,10 @@ mod tests {
             .iter()
             .map(Address::to_string)
             .collect();
-        assert_eq!(names, ["http://a:2379", "https://a:2380", "unix:///run/d"]);
+        let mut expected = vec!["http://a:2379", "https://a:2380"];
+        if crate::platform::NO_UNIX_SOCKETS.is_none() {
+            expected.push("unix:///run/d");
+        }
+        assert_eq!(names, expected);
     }
 }
