@@ -215,12 +215,16 @@ impl Retries {
     fn policy(&self) -> Result<RetryPolicy, String> {
         let base_interval = duration("initialBackoff", &self.initial_backoff)?;
         let max_interval = duration("maxBackoff", &self.max_backoff)?;
+        // No multiplier of at least 1 changes a backoff that begins at its limit.
+        let is_constant = max_interval == base_interval && self.backoff_multiplier >= 1.0;
         if max_interval < base_interval {
             return Err("`maxBackoff` must be at least `initialBackoff`".into());
         } else if self.max_attempts < 2 {
             return Err("`maxAttempts` includes the first attempt, and must be at least 2".into());
-        } else if self.backoff_multiplier != 2.0 {
-            return Err("xDS supports only a `backoffMultiplier` of 2".into());
+        } else if self.backoff_multiplier != 2.0 && !is_constant {
+            return Err(
+                "xDS supports only a `backoffMultiplier` of 2, or a constant backoff".into(),
+            );
         } else if self.retryable_status_codes.is_empty() {
             return Err("`retryableStatusCodes` is empty".into());
         }
@@ -295,6 +299,15 @@ mod tests {
             let parsed = VALID.replace(valid, invalid).parse::<ServiceConfig>();
             let error = parsed.expect_err(invalid);
             assert!(error.contains(reason), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_constant_backoff_is_accepted_unless_its_multiplier_would_shorten_it() {
+        let constant = VALID.replace("0.1s", "1s");
+        for (multiplier, is_accepted) in [(": 1.0", true), (": 1.5", true), (": 0.5", false)] {
+            let parsed = constant.replace(": 2", multiplier).parse::<ServiceConfig>();
+            assert_eq!(parsed.is_ok(), is_accepted, "{multiplier}");
         }
     }
 
