@@ -17,7 +17,8 @@ from testbed import until
 
 import keystead
 
-CONCURRENCY, WORKER_ID, SHARDS, INDEXER = code_blocks("python", (REPOSITORY / "docs/patterns.md").read_text())
+PAGE = (REPOSITORY / "docs/patterns.md").read_text()
+CONCURRENCY, WORKER_ID, OTHER_PROCESS, SHARDS, INDEXER = code_blocks("python", PAGE)
 
 
 def run(code: str, client: keystead.Client, capsys: pytest.CaptureFixture[str]) -> dict[str, Any]:
@@ -53,6 +54,24 @@ def test_worker_ids_are_unique_and_reused(keystead_client: keystead.Client, caps
     assert number == 1
     for guard in guards.values():
         guard.unlock()
+
+
+def test_a_task_releases_only_the_lock_of_its_own_request(
+    keystead_client: keystead.Client, capsys: pytest.CaptureFixture[str]
+) -> None:
+    names = run(OTHER_PROCESS, keystead_client, capsys)
+    take, task = names["take"], names["task"]
+    expired = take("export")
+    assert take("export") is None
+    assert keystead_client.leases() == [expired]
+
+    keystead_client.revoke(expired)
+    current = take("export")
+    with pytest.raises(keystead.LeaseNotFound):
+        task(expired)
+    assert take("export") is None
+    task(current)
+    assert take("export")
 
 
 class Indexers:
