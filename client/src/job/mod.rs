@@ -29,7 +29,7 @@
 //!
 //! - Each tick runs once or is recorded as skipped, and runs never overlap. Everything is in one
 //!   key, so one compare-and-swap decides both, and a job needs a permission for only that key.
-//! - Waiters never change the record of an older client's run, which would end that run.
+//! - Waiters never change the record of a run by an early build of 0.1.0, which would end that run.
 
 mod backlog;
 #[cfg_attr(not(feature = "cron"), path = "without_cron.rs")]

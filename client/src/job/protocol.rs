@@ -18,8 +18,8 @@ use crate::lock::queue_entry::lost;
 use crate::types::backoff::CONTENTION;
 use crate::types::error::{Error, Kind, Outcome, Result, is_transient};
 
-/// How much longer than a period a caller waits. Older clients keep the run of a dead process alive
-/// for a minute.
+/// How much longer than a period a caller waits. Early builds of 0.1.0 keep the run of a dead
+/// process alive for a minute.
 const EXTRA_WAIT: Duration = Duration::from_secs(70);
 
 /// No wait is longer, so that no deadline overflows.
@@ -122,7 +122,7 @@ impl LastRun {
         self.record.backlog.clone().unwrap_or_default()
     }
 
-    /// The run of an older client would be lost by any change of its record.
+    /// The run of an early build of 0.1.0 would be lost by any change of its record.
     fn is_writable(&self) -> bool {
         self.failed.is_some() || self.record.backlog.is_some()
     }

@@ -39,8 +39,8 @@ pub(super) struct Record {
     /// Missing until the run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
-    /// Missing if an older client wrote the record. Such a client drops the backlog when it starts
-    /// a run, and loses its run if the record changes.
+    /// Missing if an early build of 0.1.0 wrote the record. Such a client drops the backlog when it
+    /// starts a run, and loses its run if the record changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Backlog>,
 }

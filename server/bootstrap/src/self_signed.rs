@@ -36,7 +36,7 @@ impl SelfSigned {
     /// The files cannot be written, or a host is not valid in a certificate.
     pub fn ensure(&self) -> io::Result<()> {
         let Files { certificate, key } = &self.pair;
-        // After a power failure, the files of an earlier release may be empty.
+        // After a power failure, the files of a release before 0.3.0 may be empty.
         let has_content = |path: &Path| path.metadata().is_ok_and(|file| file.len() > 0);
         if has_content(certificate) && has_content(key) {
             return Ok(());

@@ -62,7 +62,7 @@ mod tests {
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
     }
 
-    /// Earlier releases wrote their files with the crate `crc-fast`.
+    /// The later builds of 0.1.0, and 0.2.0 to 0.4.0, wrote their files with the crate `crc-fast`.
     #[test]
     fn checksums_equal_those_of_another_library_at_any_length_and_alignment() {
         let bytes: Vec<_> = (0..70_000u32).map(|n| (n * 31 + n / 253) as u8).collect();

@@ -103,7 +103,7 @@ async fn keep_shared(member: &LocalMember, tokens: &SimpleTokens) {
     loop {
         let is_current = catch_up(member, tokens).await;
         let is_merged = tokens.gaps.close_by(exchange(member, tokens)).await;
-        // A leader of an earlier release refuses every exchange.
+        // A leader of a release before 0.3.0 refuses every exchange.
         let pause;
         (pause, backoff) = match is_current && is_merged {
             true => (interval, TICK),

@@ -246,7 +246,7 @@ impl Replay {
     pub fn contents(&mut self) -> Result<Contents, ReplayError> {
         self.flusher.flush(self.position)?;
         let mut tables = file_tables(&self.store.export()?)?;
-        // Snapshots of earlier releases lack these marks, and one chain may have both kinds.
+        // Snapshots of releases before 0.6.0 lack these marks, and one chain may have both kinds.
         tables.ending_leases.clear();
         // For the revision of a compaction, a store may respond with the hash from before it.
         let is_newest = self.store.current() == self.revision;

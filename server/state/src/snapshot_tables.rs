@@ -121,9 +121,9 @@ impl SnapshotTables {
         self.ending_leases = self.leases.iter().map(|(id, _)| *id).collect();
     }
 
-    /// Encodes the further entries of a restored store: its timeline leaves `parent` after the given
-    /// revision. The members must be equal, so the timeline gets its id later. No older release has
-    /// run the new cluster, so it stores authors from the start.
+    /// Encodes the further entries of a restored store: its timeline leaves `parent` after the
+    /// given revision. The members must be equal, so the timeline gets its id later. No build of
+    /// 0.1.0 before format 5 has run the new cluster, so it stores authors from the start.
     pub fn restore_entries(parent: Option<(&Timeline, i64)>) -> Vec<TableEntry> {
         let mut entries = Vec::new();
         if let Some((parent, revision)) = parent {

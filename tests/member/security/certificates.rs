@@ -126,7 +126,7 @@ async fn a_name_that_is_used_again_shares_nothing_with_its_earlier_user() {
     site.run("user add worker --no-password");
     until_rejected(&site, &leaked, 1, "revoked").await;
 
-    // As after a deletion by an earlier release.
+    // As after a deletion by an early build of 0.1.0.
     site.run("user delete worker");
     site.run("role delete keystead-revocations");
     fs::remove_dir_all(site.path("worker")).expect("removed");

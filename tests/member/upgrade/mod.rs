@@ -197,7 +197,8 @@ async fn a_cluster_that_has_had_an_older_member_stores_authors_only_when_told_to
 #[tokio::test]
 async fn an_upgraded_member_keeps_its_format_under_writes() {
     let mut cluster = WithLearner::start().await;
-    // This gives the store a key and the first format, as an older release leaves it.
+    // This gives the store a key and the first format, as a build of 0.1.0 before format 5 leaves
+    // it.
     ok(&cluster.leader, "put k v").await;
     cluster.leader.kill();
     cluster.leader.restart().await;

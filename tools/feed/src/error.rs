@@ -35,7 +35,8 @@ pub enum GapReason {
     /// the member's.
     #[error("{0}")]
     Log(String),
-    /// The cursor is a position in a log, and the source is etcd or an older Keystead.
+    /// The cursor is a position in a log, and the source is etcd or one of the earliest builds of
+    /// Keystead 0.1.0.
     #[error("the source does not offer its log")]
     NoLog,
     /// The source has compacted the revisions that follow.

@@ -48,7 +48,7 @@ pub enum Authors {
     Stored,
     /// It was upgraded, and waits for [`enable`](crate::enable).
     Disabled,
-    /// It is etcd or an older Keystead.
+    /// It is etcd or a build of Keystead 0.1.0 before format 5.
     Unsupported,
 }
 

@@ -40,7 +40,8 @@ pub async fn revision_at(
     }
 }
 
-/// Makes an upgraded cluster store times and authors. Older releases cannot run it afterwards.
+/// Makes an upgraded cluster store times and authors. Builds of 0.1.0 before format 5 cannot run it
+/// afterwards.
 ///
 /// # Errors
 /// [`Error::Unsupported`], and [`Error::Cluster`], which identifies a member that is too old.

@@ -147,7 +147,7 @@ pub enum Error {
          revoke admin with --superseded"
     )]
     LastAdmin,
-    /// A certificate of an earlier release does not record which keys it supersedes.
+    /// A certificate of an early build of 0.1.0 does not record which keys it supersedes.
     #[error(
         "the certificate of {0:?} is from an earlier release, so its key cannot be distinguished from older ones; run \
          `keystead cert renew --new-keys` for it first"

@@ -74,7 +74,8 @@ impl ClusterDir {
         let mut contents = self.profile(subject, &endpoints, validity)?;
         let is_new = !users.iter().any(|it| it == name);
         if is_new {
-            // An earlier release or etcd may have deleted a user of this name, and revoked nothing.
+            // An early build of 0.1.0 or etcd may have deleted a user of this name, and revoked
+            // nothing.
             let cluster = None;
             self.store(client, &Revocation { cluster, ..earlier })
                 .await?;
@@ -123,7 +124,8 @@ impl ClusterDir {
         Ok(dir)
     }
 
-    /// The configuration files that turn the JSON gateway off, as those of earlier releases do.
+    /// The configuration files that turn the JSON gateway off, as those of some early builds of
+    /// 0.1.0 do.
     ///
     /// # Errors
     /// One is unreadable.

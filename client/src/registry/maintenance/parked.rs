@@ -5,8 +5,8 @@
 //!   SERVICE/NAME   becomes   SERVICE#failing/ADDRESS#parked-NAME   {"Op":"failing",...,"Parked":VALUE}
 //! ```
 //!
-//! If the key has a lease, `Parked` is `{"Lease":ID,"Value":VALUE}`, which older clients do not
-//! restore. The parked key is not attached to that lease: its owner could no longer renew it
+//! If the key has a lease, `Parked` is `{"Lease":ID,"Value":VALUE}`, which early builds of 0.1.0 do
+//! not restore. The parked key is not attached to that lease: its owner could no longer renew it
 //! without the permission to write the parked key.
 
 use keystead_proto::mvccpb::KeyValue;
@@ -49,7 +49,7 @@ pub(super) fn unpark(kv: &KeyValue, entry: &RegistryEntry) -> Option<Put> {
         .collect();
     let fields: Value = serde_json::from_slice(&kv.value).ok()?;
     let (value, lease) = match &fields[FIELD] {
-        // Older clients attach the parked key to the lease.
+        // Early builds of 0.1.0 attach the parked key to the lease.
         Value::String(value) => (value.as_str(), kv.lease),
         leased => (leased["Value"].as_str()?, leased["Lease"].as_i64()?),
     };

@@ -17,7 +17,8 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(30);
 pub(super) enum Event {
     /// Each member drains before it stops.
     RollingRestart,
-    /// Each member stops at once, as earlier releases do, and is away for longer than a TTL.
+    /// Each member stops at once, and is away for longer than a TTL. Releases before 0.4.0 have no
+    /// `--drain-timeout`.
     RollingUpgrade,
     LostFollower(Health),
     LostLeader(Health),

@@ -47,7 +47,7 @@ impl Condition {
     /// All conditions.
     pub const ALL: [Self; 7] = [Fit, Behind, Slow, Hung, Stopping, Full, Damaged];
 
-    /// `None` for an earlier release, which sends no number.
+    /// `None` for a release before 0.4.0, which sends no number.
     pub(crate) fn numbered(number: u32) -> Option<Self> {
         Self::ALL.into_iter().find(|it| *it as u32 == number)
     }

@@ -115,8 +115,8 @@ impl Table {
             .collect()
     }
 
-    /// Whether such an alarm goes through the log. Earlier releases know no others, and the damage
-    /// of a single voter needs an operator.
+    /// Whether such an alarm goes through the log. Releases before 0.4.0 know no others, and the
+    /// damage of a single voter needs an operator.
     pub(crate) fn stores(&self, alarm: AlarmType) -> bool {
         alarm == AlarmType::Corrupt && self.voters().iter().all(|it| it.len() == 1)
             || self.reports.values().any(|it| it.is_earlier_release)

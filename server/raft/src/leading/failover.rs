@@ -12,7 +12,7 @@
 //! a proxy there closes them too. In that case the leader gets time to connect again.
 //!
 //! Until step 3 nothing in openraft changes, so a minority disturbs no leader. If a step fails, the
-//! timeout elects as usual. Members of earlier releases report nothing, but they vote.
+//! timeout elects as usual. Members of some early builds of 0.1.0 report nothing, but they vote.
 //!
 //! The leader may still run, behind a firewall that rejects connections. That is as safe as a
 //! leadership transfer: writes and reads need a quorum, and leases outlast what the old leader may
@@ -190,8 +190,8 @@ impl Failover {
 fn best(reports: &Reports, voters: &[BTreeSet<u64>]) -> Option<u64> {
     let last = |id: &u64| reports[id].last.map(translate::parse_log_id);
     let condition = |id: &u64| Condition::numbered(reports[id].condition);
-    // An earlier release chooses the longest log and the highest id, as the ranking does if all are
-    // fit.
+    // A voter that reports no condition (before 0.4.0) chooses the longest log and the highest id,
+    // as the ranking does if all are fit.
     let is_known = reports.keys().all(|id| condition(id).is_some());
     let grade = |id| {
         condition(&id)

@@ -37,8 +37,8 @@ pub(crate) async fn propose(raft: &Raft, peers: &Peers) {
     let histories = &peers.shared.histories;
     let origin = match histories.own() {
         own if own.is_provisional() => own.origin,
-        // An earlier release skips the entry. So this member may have missed an id that an absent
-        // member has.
+        // An early build of 0.1.0 skips the entry. So this member may have missed an id that an
+        // absent member has.
         Incarnation { id: 0, .. } if histories.are_upgraded(&member_ids(raft)) => random_id(),
         _ => return,
     };

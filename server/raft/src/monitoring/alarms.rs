@@ -1,7 +1,7 @@
 //! Keeps the stored alarms in line with the members' conditions.
 //!
 //! The alarms of disk faults are derived, so that they end with their cause. Only a damaged single
-//! voter and a cluster with an earlier release store them, as etcd's ordinary alarm records.
+//! voter and a cluster with a release before 0.4.0 store them, as etcd's ordinary alarm records.
 
 use std::sync::Arc;
 

@@ -98,7 +98,7 @@ impl Histories {
     }
 
     /// This member's incarnation. A provisional one is void once the member has published its
-    /// client URLs, which only an earlier release does in that state.
+    /// client URLs, which only an early build of 0.1.0 does in that state.
     pub(crate) fn own(&self) -> Incarnation {
         let own = self.member_state.incarnation.get();
         match own.is_provisional() && self.relation(self.me) == Relation::Started {
@@ -146,7 +146,7 @@ impl Histories {
     }
 
     /// Compares the histories with `peer`, a member of this cluster id, and adopts its incarnation
-    /// if this member has none yet. A peer of an earlier release has no claim.
+    /// if this member has none yet. A peer that runs an early build of 0.1.0 has no claim.
     ///
     /// # Errors
     /// The histories differ. Pass the error to [`resolve`](Self::resolve).

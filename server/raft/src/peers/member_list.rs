@@ -52,7 +52,7 @@ pub struct MemberList {
     /// The members, sorted by id. Empty if the member that responded has no log entry yet.
     pub members: Vec<Member>,
     /// The id of the member that responded. This and the following fields are empty if it runs an
-    /// earlier release.
+    /// early build of 0.1.0.
     pub member_id: u64,
     /// Identifies its process.
     pub process: u64,

@@ -7,7 +7,7 @@
 //! - Each member reports what it has on disk when it responds to a ping or a vote request. The
 //!   others remember the highest term and position, and repeat them in every handshake.
 //! - A heartbeat identifies the last entry that the follower has acknowledged to this leader, also
-//!   in earlier releases.
+//!   in the early builds of 0.1.0 that lack those reports.
 //!
 //! Both refer only to what was synced and is never truncated, so no crash and no late message can
 //! wrongly stop a healthy member.

@@ -1,8 +1,8 @@
 //! Reports to the sender of a large message that its bytes are arriving.
 //!
 //! A sender closes a connection on which it hears nothing, and its own pings wait behind the
-//! message. The report is a response to no request, which earlier releases also take as a sign of
-//! life.
+//! message. The report is a response to no request, which releases before 0.3.0 also take as a sign
+//! of life.
 
 use std::time::Duration;
 

@@ -113,7 +113,7 @@ pub(crate) fn parse_append_response(
         Some(Outcome::Matched(id)) => Ok(Some(parse_log_id(id))),
         Some(Outcome::Conflict(id)) => Err(AppendError::Conflict {
             log_id: parse_log_id(id),
-            // Earlier releases send none, and to openraft an empty hint means an empty log.
+            // Releases before 0.3.0 send none, and to openraft an empty hint means an empty log.
             hint: (!hint.is_empty()).then(|| ConflictHint::new(hint)),
         }),
         Some(Outcome::HigherVote(higher)) => {

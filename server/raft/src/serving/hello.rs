@@ -57,7 +57,7 @@ impl PeerServer {
             _ if removed => histories.check_removal(hello.from, hello.claim).err(),
             _ => histories.meet(hello.from, hello.claim).await.err(),
         };
-        // An earlier release obeys a removal without comparing the histories.
+        // A release before 0.2.0 obeys a removal without comparing the histories.
         let has_own_leader = conflict.is_some() && hello.claim.is_some_and(|it| it.has_leader);
         let met = match conflict {
             Some(_) => Err(Conflict::REFUSAL.to_owned()),

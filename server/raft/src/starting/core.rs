@@ -250,9 +250,9 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
         enable_pre_vote: Some(true),
         // A restarted leader would campaign without a pre-vote, and unseat its successor.
         enable_leader_restore: Some(false),
-        // A follower that has lost acknowledged entries stops (`peers/older_copy.rs`), but not one
-        // of an earlier release. Without this, the leader would offer it the same entries again and
-        // again, without a pause.
+        // A follower that has lost acknowledged entries stops (`peers/older_copy.rs`), but not in
+        // some early builds of 0.1.0. Without this, the leader would offer it the same entries
+        // again and again, without a pause.
         allow_log_reversion: Some(true),
         ..RaftConfig::default()
     })

@@ -100,8 +100,8 @@ async fn open(
     Ok(BatchReader { tail, cursor })
 }
 
-/// Gives a primary its first timeline. If that fails, as it does with an older member, the next
-/// stream tries again.
+/// Gives a primary its first timeline. If that fails, as it does while a member runs a build of
+/// 0.1.0 before format 4, the next stream tries again.
 async fn identify(member: &LocalMember) {
     // A restore may have stored all but the id.
     let mut timeline = member.reader.lineage().timeline.clone().unwrap_or_default();

@@ -105,7 +105,7 @@ impl Replication {
         }
         let stops_writes = promotion.stage() == Stage::Begun;
         match self.member.step(Step::Successor(promotion)).await {
-            // The standby then does what it does with an older release.
+            // The standby then does what it does with a build of 0.1.0 before format 4.
             Err(Refusal::NotUnderstood(cause)) => {
                 return Err(GrpcStatus::new(Code::Unimplemented, cause.to_string()));
             }

@@ -57,13 +57,13 @@ pub enum DataDirError {
         /// The directory of the log.
         log: PathBuf,
     },
-    /// The files of an earlier release cannot be moved by renaming them.
+    /// The files of an early build of 0.1.0 cannot be moved by renaming them.
     #[error(
         "the files of data directory {0} must move to its subdirectory member, which is on another file system: \
          remove that subdirectory, or move FORMAT, store and wal there yourself"
     )]
     OtherFileSystem(PathBuf),
-    /// A start was interrupted while it moved the files of an earlier release.
+    /// A start was interrupted while it moved the files of an early build of 0.1.0.
     #[error(
         "the files of data directory {0} are being moved to member/: start the member to complete that"
     )]

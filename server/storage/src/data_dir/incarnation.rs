@@ -13,8 +13,8 @@ use super::files;
 use super::names::{INCARNATION, INCARNATION_DRAFT, MEMBER};
 
 /// Identifies one life of a cluster, from its bootstrap, restore or forced recovery on. The default
-/// is that of a member that does not know it yet: it has just been added, or an earlier release
-/// wrote its data.
+/// is that of a member that does not know it yet: it has just been added, or an early build of
+/// 0.1.0 wrote its data.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Incarnation {
     /// What the first members began with: [`Self::EMPTY`], a digest of restored data, the id of the

@@ -14,7 +14,7 @@ pub(super) enum Layout {
     Empty,
     /// In `member/`.
     Current(Identity),
-    /// At the top, where earlier releases kept them.
+    /// At the top, where some early builds of 0.1.0 kept them.
     Flat(Identity),
     /// Partly at the top and partly in `member/`.
     Migrating(Identity),

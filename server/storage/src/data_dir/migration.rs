@@ -1,7 +1,8 @@
-//! Moves the files that earlier releases kept at the top of the data directory into `member/`.
+//! Moves the files that some early builds of 0.1.0 kept at the top of the data directory into
+//! `member/`.
 //!
 //! ```text
-//! FORMAT -> MIGRATING          from here on, earlier releases refuse the directory
+//! FORMAT -> MIGRATING          from here on, those builds refuse the directory
 //! wal, store, ... -> member/   renames; no data are copied
 //! MIGRATING -> member/FORMAT   completes the migration
 //! ```
@@ -40,7 +41,7 @@ pub(super) const STEPS: [Step; 7] = [
 /// Migrates `dir`, or completes its migration. `wal_dir` is the log's own directory, which must
 /// keep its path.
 pub(super) fn run(dir: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
-    // A running member of an earlier release holds this lock.
+    // A running member of a 0.1.0 build that predates `member/` holds this lock.
     let _lock = files::lock(dir, dir)?;
     let fail = DataDirError::io(dir, "move the files to member/");
     // Another process may have migrated the directory before it released the lock.

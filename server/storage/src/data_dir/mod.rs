@@ -81,7 +81,7 @@ impl DataDir {
         Layout::of(path).map(Layout::identity)
     }
 
-    /// Prepares `path` for a start: moves the files of an earlier release into `member/`, and
+    /// Prepares `path` for a start: moves the files of an early build of 0.1.0 into `member/`, and
     /// removes those of etcd once a restored store has replaced them. `wal_dir` is the log's own
     /// directory, if it has one.
     ///
@@ -96,7 +96,7 @@ impl DataDir {
     }
 
     /// Opens `path` for the member `identity`, and creates what is missing (mode 0700). The files
-    /// of an earlier release stay where they are.
+    /// of an early build of 0.1.0 stay where they are.
     ///
     /// # Errors
     /// See [`DataDirError`].

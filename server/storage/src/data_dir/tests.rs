@@ -18,7 +18,7 @@ const ME: Identity = Identity {
     member_id: 7,
 };
 const SEGMENT: &str = "0000000000000001.wal";
-/// What an earlier release leaves, and what etcdutl writes.
+/// What a 0.1.0 build that predates `member/` leaves, and what etcdutl writes.
 const FLAT: &str = "FORMAT LOCK BALLAST INSTALLING wal/0000000000000001.wal store/CURRENT";
 const ETCD: &str =
     "member/snap/db member/snap/1-1.snap member/wal/0000000000000000-0000000000000000.wal";
@@ -85,7 +85,7 @@ fn a_new_directory_is_private_and_has_everything_in_member() {
 
 #[test]
 fn a_directory_in_use_is_refused_until_it_is_released() {
-    // A directory that is opened in place is locked as an earlier release locks it.
+    // A directory that is opened in place is locked as by a 0.1.0 build that predates `member/`.
     for paths in ["", FLAT] {
         let tmp = directory(paths);
         let held = DataDir::open(tmp.path(), ME).unwrap();
@@ -191,7 +191,8 @@ fn a_migration_that_was_killed_after_any_step_is_completed() {
         for step in &STEPS[..taken] {
             step.take(dir, None).unwrap();
         }
-        // An earlier release that found its FORMAT would start without the files that have moved.
+        // If a 0.1.0 build that predates `member/` found its FORMAT, it would start without the
+        // files that have moved.
         assert_eq!(dir.join("FORMAT").exists(), taken == 0);
         assert_eq!(DataDir::identity(dir).unwrap(), Some(ME));
         start(dir, None).unwrap();

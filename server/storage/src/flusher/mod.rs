@@ -3,8 +3,8 @@
 //! A member applies entries that are not synced yet, but the store must never be ahead of the log
 //! on disk. So a flush stops at the lesser of the applied and the synced position. Between flushes,
 //! the thread runs steps of physical compaction, writes checkpoints of the index, starts and
-//! completes defragmentations, counts the rows of an earlier release, and reports how far the log
-//! may be purged. Applying entries never waits for this thread.
+//! completes defragmentations, counts the rows of a release up to 0.6.0, and reports how far the
+//! log may be purged. Applying entries never waits for this thread.
 
 mod count;
 mod defrag;

@@ -11,8 +11,8 @@ use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
-/// How often the heads are listed. An agent of an earlier release removes its last head as soon as
-/// it has written the next one.
+/// How often the heads are listed. An agent of a release before 0.5.0 removes its last head as soon
+/// as it has written the next one.
 const LISTINGS: usize = 3;
 
 /// The end of a chain.
