@@ -35,7 +35,7 @@ impl Policy {
                 let first = self.draw_scaled(NEW_CONNECTION_PROBATION);
                 self.doubled(first)
             }
-            // Checks: `generated`; for the guess, `behind_a_load_balancer_refusing_connections`.
+            // Checks: `gets_a_moment`; for the guess, `behind_a_load_balancer_refusing_connections`.
             Probation::OfNewConnection => self.draw_backoff(ATTEMPTS),
             Probation::Over => Duration::ZERO,
         };

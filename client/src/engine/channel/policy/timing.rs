@@ -39,7 +39,8 @@ pub(super) const STEADY_HANDSHAKE_PAUSE: Range<Duration> = secs(8)..secs(10);
 /// seconds under load, and each would otherwise stall the calls for an attempt.
 pub(super) const SILENCE_MEMORY: Duration = secs(60);
 /// How much later an address has its next turn while a standby responds on a connection to it. That
-/// connection would show a promotion, so only a load balancer needs another dial. Check: `bounds`.
+/// connection would show a promotion, so only a load balancer needs another dial.
+/// Check: `bounds`, in the long run.
 pub(super) const REFUSING_CONNECTION_HANDICAP: Duration = secs(60);
 /// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
 /// little: a member without a leader serves some calls and refuses the others.
@@ -85,7 +86,8 @@ pub(super) const MAX_GRACE: Duration = secs(2);
 /// Limits a ping, and a probe with its dial. Nothing depends on their speed.
 /// Check: `a_probe_that_a_proxy_gives_to_a_silent_member`.
 pub(in crate::engine::channel) const PROBE_TIMEOUT: Duration = secs(14);
-/// Between pings, after a burst. Each late renewal would otherwise cause one. Check: `generated`.
+/// Between pings, after a burst. Each late renewal would otherwise cause one.
+/// Check: `about_one_ping_per_second`.
 pub(super) const PING_INTERVAL: Duration = secs(1);
 
 // A calm cluster.

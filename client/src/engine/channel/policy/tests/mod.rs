@@ -18,6 +18,7 @@ struct Script {
     /// What a host name resolves to.
     found: Vec<SocketAddr>,
     dialled: Vec<(Instant, Address)>,
+    pings: usize,
 }
 
 thread_local! {
@@ -63,6 +64,7 @@ impl Script {
             member_at,
             found: dual_stack()[..1].into(),
             dialled: Vec::new(),
+            pings: 0,
         }
     }
 
@@ -82,7 +84,10 @@ impl Script {
                     self.policy.endpoints.addresses().cloned().collect(),
                 )),
                 Action::Dial(id, _) => self.dial(id),
-                Action::Ping(id) => self.tell(Event::Ponged(id)),
+                Action::Ping(id) => {
+                    self.pings += 1;
+                    self.tell(Event::Ponged(id));
+                }
                 Action::Probe(id, _) => self.tell(Event::Probed(
                     id,
                     self.member(id).map_or(Probe::Failed, Probe::Serves),

@@ -135,6 +135,72 @@ fn a_cut_off_member_that_still_responds_does_not_delay_the_dial() {
 }
 
 #[test]
+fn local_reads_do_not_bring_a_holder_back_to_a_member_that_breaks_off_renewals() {
+    let mut script = Script::holder(3, own_member);
+    let failed = script.active();
+    script.tell(Event::Failed(failed, Fault::Failed));
+    script.tell(Event::Responded(failed, Proof::Responds, None));
+    assert_ne!(script.active(), failed);
+}
+
+#[test]
+fn responses_that_keep_being_late_cause_about_one_ping_per_second() {
+    let mut script = Script::holder(3, own_member);
+    script.tell(Event::Began(Need::Call));
+    for _ in 0..200 {
+        script.tell(Event::Failed(script.active(), Fault::Silent));
+        script.pass(Duration::from_millis(100));
+    }
+    assert!(script.pings <= 6 + 20, "{} pings in 20 s", script.pings);
+}
+
+#[test]
+fn a_member_that_has_restarted_does_not_wait_for_the_backoff_of_another() {
+    for _ in 0..10 {
+        let mut script = Script::new(2, own_member);
+        script.call();
+        script.lose_leader_for(secs(60));
+        script.member_at = |it| own_member(it).filter(|it| *it == 0);
+        script.lose_leader_for(secs(40));
+
+        script.member_at = own_member;
+        script.lose_leader_for(secs(5));
+        assert!(script.dialled.iter().any(|(_, it)| it.name() == "m1"));
+    }
+}
+
+#[test]
+fn a_dial_that_was_overtaken_is_repeated_before_the_one_that_overtook_it() {
+    let hosts = ["10.0.0.1", "10.0.0.2"].map(|it| Address::parse(it).expect("it is valid"));
+    let mut policy = new_policy(hosts.to_vec());
+    let mut handle = |event, pause| {
+        let actions = policy.handle(event, policy.now + pause);
+        actions.into_iter().find_map(|it| match it {
+            Action::Dial(id, address) => Some((id, address)),
+            _ => None,
+        })
+    };
+    let listed = || Event::Listed(hosts.to_vec());
+    handle(Event::Began(Need::Call), secs(0));
+    let (slow, _) = handle(listed(), secs(0)).expect("a dial");
+    let (_, overtaken) = handle(listed(), secs(1)).expect("a dial alongside it");
+
+    handle(Event::Connected(slow), secs(1));
+    handle(Event::Failed(slow, Fault::NoLeader), secs(0));
+    assert_eq!(handle(listed(), secs(5)).expect("a dial").1, overtaken);
+}
+
+#[test]
+fn a_new_connection_that_refuses_gets_a_moment_before_the_next_member_is_dialled() {
+    let mut script = Script::new(3, own_member);
+    script.tell(Event::Began(Need::Call));
+    script.tell(Event::Failed(script.active(), Fault::NoLeader));
+    assert_eq!(script.dialled.len(), 1);
+    script.pass(Duration::from_millis(25));
+    assert_eq!(script.dialled.len(), 2);
+}
+
+#[test]
 fn a_lasting_outage_dials_the_endpoints_in_turn() {
     let mut script = Script::new(5, own_member);
     script.call();
