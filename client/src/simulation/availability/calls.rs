@@ -10,7 +10,7 @@ use super::application::Application;
 use super::deployment::{Health, Login, Route, Topology};
 use super::events::Event;
 use super::{WAN, network};
-use crate::simulation::{in_virtual_time, secs, with_seed};
+use crate::simulation::{assert_outage, in_virtual_time, secs, with_seed};
 use crate::{KeyRange, Range};
 
 #[test]
@@ -127,6 +127,34 @@ fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
         // The pauses double from a second or two to 16 s.
         assert!(dials <= 3 + 7, "{dials} dials in a minute");
     });
+}
+
+#[test]
+fn no_call_reports_an_invalid_token_while_connections_to_two_sites_take_turns() {
+    for seed in (seed()..).take(20) {
+        with_seed(seed, async {
+            let round_trip = Duration::from_millis(100);
+            let routes = vec![Route::Member(0), Route::Member(3)];
+            let deployment = network::deploy_routes(routes, Login::Password, round_trip);
+            let client = deployment.client();
+            client.put("k", "").await.expect("it is healthy");
+
+            deployment.change(|state| state.leader = None);
+            for _ in 0..3 {
+                let client = client.with_deadline(secs(60));
+                tokio::spawn(async move { client.put("k", "").await });
+            }
+            for _ in 0..40 {
+                let read = Range {
+                    serializable: true,
+                    ..Range::new(KeyRange::key("k"))
+                };
+                if let Err(error) = client.range(read).await {
+                    assert_outage(&error);
+                }
+            }
+        });
+    }
 }
 
 #[test]

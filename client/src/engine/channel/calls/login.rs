@@ -37,11 +37,19 @@ impl Channel {
             let token = self.authorize(&mut head, login).await?;
             let token = token.filter(|_| renewals < RENEWALS);
             match self.attempts(&head, call.effect, message, last).await {
-                Err(failure) if token.is_some_and(|it| it.discard_after(&failure)) => renewals += 1,
+                Err(failure) if token.as_ref().is_some_and(|it| it.discard_after(&failure)) => {}
                 result => return result,
             }
+            renewals += u32::from(!token.is_some_and(|it| self.has_failed_over(&it, last)));
             last.sent = false;
         }
+    }
+
+    /// Whether an outage has moved the call away from the member that issued its token. Connections
+    /// then take turns, and a standby knows no token of its primary, so a rejection is no news.
+    fn has_failed_over(&self, token: &Token, last: &Attempt) -> bool {
+        let connection = last.connection.as_ref().map(Arc::as_ptr);
+        connection != Some(token.issuer.as_ptr()) && !self.balancer.read(Policy::is_connected)
     }
 
     /// Adds the token to `head`, and returns it if it can be renewed. The first call that needs a

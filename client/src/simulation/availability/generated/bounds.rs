@@ -38,6 +38,7 @@ async fn run(situation: &Situation) {
         progress.follow(change);
         cost.follow(change);
         sleep(STEP).await;
+        workload.assert_running();
 
         let mut contacts = Vec::new();
         deployment.record(|state| contacts = std::mem::take(&mut state.contacts));

@@ -71,6 +71,7 @@ impl Score {
 
             let can_be_served = !deployment.serving_addresses().is_empty();
             for (client, workload) in workloads.iter().enumerate() {
+                workload.assert_running();
                 if can_be_served {
                     score.add_waits(workload);
                 }
