@@ -54,6 +54,14 @@ fn overlapping_reads_see_every_write_that_was_acknowledged_before_them() {
     }
 }
 
+/// The leader has a connection for the log from an earlier term, and its first append is lost.
+#[test]
+fn a_member_gets_the_log_soon_after_its_host_has_lost_power() {
+    for seed in ["202566025", "258957457", "723458917"] {
+        assert!(simulate(&["--seed", seed]).success());
+    }
+}
+
 #[test]
 fn every_operation_stays_within_its_round_trips_and_syncs() {
     assert!(simulate(&["--round-trips"]).success());
