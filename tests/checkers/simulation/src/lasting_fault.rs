@@ -1,7 +1,9 @@
 //! A network fault that does not end, and the rule for it: the members of a majority that can talk
 //! must serve while it lasts.
 //!
-//! Two members can talk if at least one of them can dial the other.
+//! Two members can talk if at least one of them can dial the other. If a voter can talk with all
+//! voters, they must all serve. So must each member that can talk with the leader. The leadership
+//! does not move for a learner, so one that is cut off from the leader need not serve.
 
 use std::collections::BTreeSet;
 
@@ -50,28 +52,36 @@ impl LastingFault {
             voters,
             stalled,
         };
-        let is_misplaced = leader.is_some_and(|leader| !fault.talks_with_all(leader));
-        facts.coverage.leaders_misplaced += u64::from(is_misplaced && fault.all_must_serve());
+        let is_misplaced = leader.is_some_and(|leader| !fault.talks_with_all_voters(leader));
+        facts.coverage.leaders_misplaced +=
+            u64::from(is_misplaced && fault.all_voters_must_serve());
         fault
     }
 
     /// Whether enough members have responded to their final write and read.
     pub fn is_served(&self, facts: &Facts) -> bool {
         let serves = |at: &&usize| facts.hosts[**at].final_write_done;
-        match self.all_must_serve() {
-            true => self.members.iter().all(|at| serves(&at)),
-            false => 2 * self.voters.iter().filter(serves).count() > self.voters.len(),
-        }
-    }
-
-    fn all_must_serve(&self) -> bool {
-        self.voters.iter().any(|at| self.talks_with_all(*at))
-    }
-
-    fn talks_with_all(&self, at: usize) -> bool {
-        let is_cut = |other: &usize| {
-            self.stalled.contains(&(at, *other)) && self.stalled.contains(&(*other, at))
+        let serving_voters = self.voters.iter().filter(serves).count();
+        let has_enough_voters = match self.all_voters_must_serve() {
+            true => serving_voters == self.voters.len(),
+            false => 2 * serving_voters > self.voters.len(),
         };
-        !self.members.iter().any(is_cut)
+        has_enough_voters
+            && facts.leader().is_some_and(|leader| {
+                let mut reached = self.members.iter().filter(|at| self.talk(leader, **at));
+                reached.all(|at| serves(&at))
+            })
+    }
+
+    fn all_voters_must_serve(&self) -> bool {
+        self.voters.iter().any(|at| self.talks_with_all_voters(*at))
+    }
+
+    fn talks_with_all_voters(&self, at: usize) -> bool {
+        self.voters.iter().all(|other| self.talk(at, *other))
+    }
+
+    fn talk(&self, a: usize, b: usize) -> bool {
+        !(self.stalled.contains(&(a, b)) && self.stalled.contains(&(b, a)))
     }
 }
