@@ -222,10 +222,12 @@ pub async fn grant(world: &World, id: i64, ttl: i64, consensus: &Consensus) -> b
     let sent = world.lock().now_ms;
     let request = LeaseGrantRequest { id, ttl };
     let granted = consensus.propose_one(record(RecordKind::LeaseGrant, &request));
-    let Ok(Reply::LeaseGrant(_)) = granted.await else {
+    let granted = granted.await;
+    let mut facts = world.lock();
+    let Ok(Reply::LeaseGrant(_)) = granted else {
+        facts.note(|| format!("the grant of lease {id} fails: {:?}", granted.err()));
         return false;
     };
-    let mut facts = world.lock();
     facts.coverage.leases_granted += 1;
     facts.record_renewal(id, sent, ttl);
     true

@@ -147,8 +147,14 @@ async fn run_command(
             Ok(())
         }
         Command::RenewLease(id) => {
-            leases::grant(&world, *id, leases::MAX_TTL_SECS, &consensus).await;
-            match renewals.renew(*id, Urgency::Immediate).await {
+            // A change of the leader may fail a grant with an unknown outcome, so the next attempt
+            // needs another id.
+            let mut id = *id;
+            while !leases::grant(&world, id, leases::MAX_TTL_SECS, &consensus).await {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                id = world.lock().leases.new_id();
+            }
+            match renewals.renew(id, Urgency::Immediate).await {
                 Ok(Renewal::Gone) => Err(Refusal::LeaseNotFound),
                 renewal => renewal.map(drop),
             }
