@@ -4,7 +4,7 @@
 
 use keystead_proto::etcdserverpb::DeleteRangeRequest;
 use keystead_proto::internal::{LaterRecordKind, RecordKind};
-use keystead_tests::{Link, TINY_LIMITS, Unary, eventually, skip_unless_long};
+use keystead_tests::{Link, TINY_LIMITS, Unary, eventually};
 
 use super::exchange::{Exchange, Outcome, Transport};
 use super::{ADD_ROOT, Call, SNAPSHOT_BEGINS, Site, until_purged};
@@ -224,11 +224,7 @@ fn every_kind_of_record_has_a_step_or_is_internal() {
 }
 
 #[tokio::test]
-#[ignore = "only in the long run"]
 async fn after_a_snapshot_a_member_behaves_as_one_that_applied_the_log() {
-    if skip_unless_long() {
-        return;
-    }
     let mut site = Site::start(&TINY_LIMITS).await;
     let (lagging, other) = (site.lagging, (site.leader + 2) % 3);
     site.change(&[&ADD_ROOT[..], FIRST_STATE].concat()).await;
