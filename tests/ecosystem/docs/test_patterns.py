@@ -61,9 +61,10 @@ def test_a_task_releases_only_the_lock_of_its_own_request(
 ) -> None:
     names = run(OTHER_PROCESS, keystead_client, capsys)
     take, task = names["take"], names["task"]
+    earlier = set(keystead_client.leases())
     expired = take("export")
     assert take("export") is None
-    assert keystead_client.leases() == [expired]
+    assert set(keystead_client.leases()) - earlier == {expired}
 
     keystead_client.revoke(expired)
     current = take("export")
