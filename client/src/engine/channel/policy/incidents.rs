@@ -8,7 +8,7 @@ use super::connections::State;
 use super::endpoints::Role;
 use super::event::{Closure, Fault};
 use super::probation::Probation;
-use super::timing::STABLE_AGE;
+use super::timing::{BACKOFF_RESET, STABLE_AGE};
 
 /// What has happened to a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,9 +79,14 @@ impl Policy {
             open.state == State::Serving,
             self.now >= open.since + STABLE_AGE,
         );
+        // A standby serves watches and local reads. That has not ended a recent failover, and earns no
+        // second burst of handshakes. Check: `earns_no_further_burst`.
+        let continues_failover = incident == Incident::Failed(Fault::WrongCluster)
+            && self.endpoints.record(&open.address).role != Role::Primary
+            && self.is_before(self.failover.last_wait.map(|it| it + BACKOFF_RESET));
         match incident {
             Incident::Failed(fault) => Reaction {
-                begins_failover: is_serving && is_stable,
+                begins_failover: is_serving && is_stable && !continues_failover,
                 // Check: `leaves_the_handshakes_to_others`.
                 postpones_spare: is_serving && is_stable,
                 opens_failover_window: false,

@@ -286,6 +286,25 @@ fn a_server_that_fails_at_once_gets_few_handshakes() {
 }
 
 #[test]
+fn a_standby_that_serves_a_watch_between_refusals_earns_no_further_burst() {
+    let mut script = Script::new(3, own_member);
+    for _ in 0..10 {
+        script.tell(Event::Began(Need::Call));
+        for _ in 0..50 {
+            script.tell(Event::Failed(script.active(), Fault::WrongCluster));
+            script.pass(Duration::from_millis(100));
+        }
+        let watched = script.active();
+        script.tell(Event::Failed(watched, Fault::Silent));
+        script.tell(Event::Responded(watched, Proof::HadLeader, None));
+        script.tell(Event::Ended(Need::Call));
+        script.pass(secs(9));
+    }
+    let handshakes = script.dialled.len();
+    assert!(handshakes <= 3 + 6 + 140 / 7, "{handshakes} in 140 s");
+}
+
+#[test]
 fn idle_time_does_not_add_to_the_backoff() {
     let mut script = Script::new(1, |_| Some(0));
     for _ in 0..3 {
