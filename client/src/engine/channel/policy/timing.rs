@@ -38,6 +38,10 @@ pub(super) const STEADY_HANDSHAKE_PAUSE: Range<Duration> = secs(8)..secs(10);
 /// How long an address that has left a dial unanswered comes last. Proxies send GOAWAY every few
 /// seconds under load, and each would otherwise stall the calls for an attempt.
 pub(super) const SILENCE_MEMORY: Duration = secs(60);
+/// How much later an address has its next turn while a standby responds on a connection to it. That
+/// connection would show a promotion, so only a load balancer needs another dial.
+/// Check: `bounds`, in the long run.
+pub(super) const REFUSING_CONNECTION_HANDICAP: Duration = secs(60);
 /// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
 /// little: a member without a leader serves some calls and refuses the others.
 /// Check: `a_server_that_fails_at_once`.
