@@ -65,7 +65,7 @@ pub(super) const SPARE_PROBATION: Range<Duration> = secs(2)..millis(2500);
 /// The same for a new connection to a member. It doubles with each handshake.
 pub(super) const NEW_CONNECTION_PROBATION: Range<Duration> = secs(1)..secs(2);
 /// Before a repeated handshake while a cluster refuses calls, until the burst of handshakes is spent.
-/// That then lasts for as long as a lease that is due for renewal.
+/// With one address, the burst then covers about 6 s, which a lease has left when its renewal is due.
 pub(super) const SWITCHOVER_HANDSHAKE_PAUSE: Range<Duration> = millis(900)..millis(1100);
 /// The pause before a renewal is repeated on a connection that already has a late one.
 pub(super) const LATE_RENEWAL_PAUSE: Range<Duration> = secs(1)..secs(2);

@@ -21,7 +21,8 @@ use crate::disk::Disk;
 use crate::plan::{CLUSTER, PORTS, Plan};
 use crate::run::directory;
 
-/// The time of a round trip or of a sync. The ticks of one millisecond add a few percent to it.
+/// The simulated duration of a round trip or of a sync. Measured times are a few percent longer,
+/// because the simulation advances in steps of one millisecond.
 pub const DELAY: Duration = Duration::from_millis(200);
 const MEMBERS: usize = 3;
 /// The time in which the members elect a leader and publish their names.
