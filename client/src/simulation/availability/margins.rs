@@ -14,6 +14,8 @@ use crate::simulation::{millis, secs, with_seed};
 const TTL: Duration = Duration::from_secs(10);
 /// What docs/clients-failover.md says that a lease has left when its renewal is sent.
 const LEFT_AT_RENEWAL: Duration = Duration::from_millis(5600);
+/// For how long, according to the same page, a holder does not dial three members without a leader.
+const TIME_TO_ELECT: Duration = Duration::from_millis(3900);
 const STEP: Duration = Duration::from_millis(10);
 
 #[test]
@@ -74,6 +76,32 @@ fn a_holder_whose_two_members_hang_dials_with_time_left_for_a_slow_handshake() {
                 );
                 sleep(STEP).await;
             }
+        });
+    }
+}
+
+/// Earlier handshakes would take the CPU that the election needs. The simulated crowds are too small
+/// to lose sessions that way, but `tests/bench/sessions` does.
+#[test]
+fn a_holder_leaves_three_members_time_to_elect_a_leader_before_it_dials() {
+    for seed in (seed()..).take(20) {
+        with_seed(seed, async {
+            let deployment =
+                network::deploy(Topology::MemberList, Login::Certificate, Duration::ZERO);
+            let session = deployment.client().session(TTL).await;
+            let session = session.expect("it is healthy");
+            deployment.until_spares().await;
+            // The worst moment is just before a renewal.
+            while session.remaining() > secs(6) + STEP {
+                sleep(STEP).await;
+            }
+
+            deployment.change(|state| (state.leader, state.dials) = (None, 0));
+            sleep(TIME_TO_ELECT).await;
+            assert_eq!(deployment.state.borrow().dials, 0, "with seed {seed}");
+            deployment.elect(1);
+            sleep(TTL).await;
+            assert_eq!(session.state(), SessionState::Active, "with seed {seed}");
         });
     }
 }

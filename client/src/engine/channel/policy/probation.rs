@@ -5,7 +5,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Policy;
-use super::timing::{NEW_CONNECTION_PROBATION, SPARE_PROBATION, SPARE_PROBATION_WITHOUT_SESSION};
+use super::timing::{
+    LONG_SPARE_PROBATION, NEW_CONNECTION_PROBATION, SPARE_PROBATION,
+    SPARE_PROBATION_WITHOUT_SESSION,
+};
 use crate::types::backoff::ATTEMPTS;
 
 #[derive(Clone, Copy)]
@@ -38,6 +41,15 @@ impl Policy {
             // Checks: `gets_a_moment`; for the guess, `behind_a_load_balancer_refusing_connections`.
             Probation::OfNewConnection => self.draw_backoff(ATTEMPTS),
             Probation::Over => Duration::ZERO,
+        };
+        self.failover.pong_deadline = Some(self.now + length);
+
+        let length = match probation {
+            Probation::OfSpare(waited) if has_session && self.endpoints.may_be_three_members() => {
+                self.draw_scaled(LONG_SPARE_PROBATION)
+                    .saturating_sub(waited)
+            }
+            _ => length,
         };
         self.failover.probation_end = Some(self.now + length);
     }

@@ -7,7 +7,7 @@
 //! |-------------------|------------------------------------------------------------------|
 //! | 1.5 s             | The renewal is late, and is repeated on the spare.               |
 //! | 2 s               | If TCP has not acknowledged that, the client dials.              |
-//! | 3.5 to 4 s        | Otherwise the spare's probation ends, and the client dials.      |
+//! | 3.5 to 4.2 s      | Otherwise the spare's probation ends, and the client dials.      |
 //! | 5.7 to 6 s        | The session is lost.                                             |
 
 use std::ops::Range;
@@ -62,6 +62,9 @@ pub(crate) const SESSION_RETRY_DELAY: Duration = millis(500);
 /// all holders of the failed member arrive at once.
 /// Check: `a_holder_whose_two_members_hang`.
 pub(super) const SPARE_PROBATION: Range<Duration> = secs(2)..millis(2500);
+/// The same with three members. If two of them do not serve, the quorum is probably lost, and
+/// handshakes take the CPU that the election needs. Check: `time_to_elect_a_leader`.
+pub(super) const LONG_SPARE_PROBATION: Range<Duration> = millis(2500)..millis(2700);
 /// The same for a new connection to a member. It doubles with each handshake.
 pub(super) const NEW_CONNECTION_PROBATION: Range<Duration> = secs(1)..secs(2);
 /// Before a repeated handshake while a cluster refuses calls, until the burst of handshakes is spent.
