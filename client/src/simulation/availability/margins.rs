@@ -14,7 +14,7 @@ use crate::simulation::{millis, secs, with_seed};
 const TTL: Duration = Duration::from_secs(10);
 /// What docs/clients-failover.md says that a lease has left when its renewal is sent.
 const LEFT_AT_RENEWAL: Duration = Duration::from_millis(5600);
-/// For how long, according to the same page, a holder does not dial three members without a leader.
+/// For how long docs/clients-failover.md says that a lost quorum causes no dial.
 const TIME_TO_ELECT: Duration = Duration::from_millis(3900);
 const STEP: Duration = Duration::from_millis(10);
 

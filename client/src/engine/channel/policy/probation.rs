@@ -22,8 +22,22 @@ pub(super) enum Probation {
 impl Policy {
     /// Replaces the running probation.
     pub(super) fn set_probation(&mut self, probation: Probation) {
-        let has_session = self.has_session();
+        let usual = self.draw_usual_length(probation);
+        let may_lack_quorum = self.has_session() && self.endpoints.may_be_three_members();
         let length = match probation {
+            Probation::OfSpare(waited) if may_lack_quorum => self
+                .draw_scaled(LONG_SPARE_PROBATION)
+                .saturating_sub(waited),
+            _ => usual,
+        };
+        self.failover.probation_end = Some(self.now + length);
+        // A member without a quorum still responds to a ping, so a silent one gets no extra time.
+        self.failover.pong_deadline = Some(self.now + usual);
+    }
+
+    fn draw_usual_length(&mut self, probation: Probation) -> Duration {
+        let has_session = self.has_session();
+        match probation {
             Probation::OfSpare(waited) if has_session => {
                 self.draw_scaled(SPARE_PROBATION).saturating_sub(waited)
             }
@@ -41,17 +55,7 @@ impl Policy {
             // Checks: `gets_a_moment`; for the guess, `behind_a_load_balancer_refusing_connections`.
             Probation::OfNewConnection => self.draw_backoff(ATTEMPTS),
             Probation::Over => Duration::ZERO,
-        };
-        self.failover.pong_deadline = Some(self.now + length);
-
-        let length = match probation {
-            Probation::OfSpare(waited) if has_session && self.endpoints.may_be_three_members() => {
-                self.draw_scaled(LONG_SPARE_PROBATION)
-                    .saturating_sub(waited)
-            }
-            _ => length,
-        };
-        self.failover.probation_end = Some(self.now + length);
+        }
     }
 
     /// `None` if there has been no probation in this failover, or no connection is left.

@@ -62,10 +62,11 @@ pub(crate) const SESSION_RETRY_DELAY: Duration = millis(500);
 /// all holders of the failed member arrive at once.
 /// Check: `a_holder_whose_two_members_hang`.
 pub(super) const SPARE_PROBATION: Range<Duration> = secs(2)..millis(2500);
-/// The same with three members. If two of them do not serve, the quorum is probably lost, and
-/// handshakes take the CPU that the election needs. Check: `time_to_elect_a_leader`.
+/// Replaces [`SPARE_PROBATION`] among three endpoints, unless the spare leaves a ping unanswered. If
+/// two of three members do not serve, the quorum is probably lost, and handshakes take the CPU that
+/// the election needs. Check: `time_to_elect_a_leader`.
 pub(super) const LONG_SPARE_PROBATION: Range<Duration> = millis(2500)..millis(2700);
-/// The same for a new connection to a member. It doubles with each handshake.
+/// The probation of a new connection to a member. It doubles with each handshake.
 pub(super) const NEW_CONNECTION_PROBATION: Range<Duration> = secs(1)..secs(2);
 /// Before a repeated handshake while a cluster refuses calls, until the burst of handshakes is spent.
 /// With one address, the burst then covers about 6 s, which a lease has left when its renewal is due.
