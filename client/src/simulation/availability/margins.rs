@@ -80,8 +80,8 @@ fn a_holder_whose_two_members_hang_dials_with_time_left_for_a_slow_handshake() {
     }
 }
 
-/// Earlier handshakes would take the CPU that the election needs. The simulated crowds are too small
-/// to lose sessions that way, but `tests/bench/sessions` does.
+/// Handshakes during an election take the CPU that it needs. This counts dials, because a simulated
+/// crowd is too small to lose sessions that way. `tests/bench/sessions` shows those losses.
 #[test]
 fn a_holder_leaves_three_members_time_to_elect_a_leader_before_it_dials() {
     for seed in (seed()..).take(20) {
@@ -91,7 +91,7 @@ fn a_holder_leaves_three_members_time_to_elect_a_leader_before_it_dials() {
             let session = deployment.client().session(TTL).await;
             let session = session.expect("it is healthy");
             deployment.until_spares().await;
-            // The worst moment is just before a renewal.
+            // The dial comes soonest if the leader is lost just before a renewal is sent.
             while session.remaining() > secs(6) + STEP {
                 sleep(STEP).await;
             }

@@ -31,7 +31,7 @@ impl Policy {
             _ => usual,
         };
         self.failover.probation_end = Some(self.now + length);
-        // A member without a quorum still responds to a ping, so a silent one gets no extra time.
+        // A lost quorum does not explain an unanswered ping, so such a spare keeps the usual length.
         self.failover.pong_deadline = Some(self.now + usual);
     }
 
