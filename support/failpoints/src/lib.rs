@@ -71,6 +71,8 @@ declare! {
     WinAfterPredecessor,
     /// After a lost connection, a follower forwards writes again that the leader may have received.
     ForwardLost,
+    /// After an election, a follower forwards writes again whose effects it has got in a snapshot.
+    ForwardAfterSnapshot,
     /// A connection between members is closed if one message takes long, although its bytes are
     /// arriving.
     TimeWholeMessages,

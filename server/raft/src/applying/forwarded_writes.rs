@@ -6,15 +6,16 @@
 //! results are the same on every member.
 //!
 //! A leader accepts a batch only in the term for which it was sent. Once an entry of a later term
-//! is applied here, a pending batch of an earlier term can no longer be committed. Its outcome is
-//! still unknown: a snapshot may have replaced the entry that contains it.
+//! is applied here, a pending batch of an earlier term can no longer be committed. If this member
+//! has seen every entry up to there, the batch was never committed, and the next leader may have it.
+//! After a snapshot its outcome is unknown, because the snapshot may contain its effects.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
-use keystead_proto::internal::Origin;
+use keystead_proto::internal::{Origin, Record};
 use keystead_state::{Outcome, Refusal};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -34,10 +35,18 @@ struct Sent {
     batches: BTreeMap<u64, Batch>,
 }
 
+/// Records, and the waiters for their results in the same order.
+pub(crate) struct Writes {
+    pub(crate) records: Vec<Record>,
+    pub(crate) replies: Arc<Replies>,
+}
+
 struct Batch {
     /// The term of the leader to which the batch was sent.
     term: u64,
-    replies: Arc<Replies>,
+    writes: Writes,
+    /// Set if the batch may be in a committed entry that this member has not seen.
+    may_be_missed: bool,
     /// Closes its channel when the batch is dropped.
     _under_way: oneshot::Sender<()>,
 }
@@ -60,30 +69,31 @@ impl ForwardedWrites {
 
     /// Registers a batch. Returns its number, and a receiver that resolves once the batch needs no
     /// more responses.
-    pub(crate) fn begin(&self, term: u64, replies: Arc<Replies>) -> (u64, oneshot::Receiver<()>) {
+    pub(crate) fn begin(&self, term: u64, writes: Writes) -> (u64, oneshot::Receiver<()>) {
         let (_under_way, finished) = oneshot::channel();
         let mut sent = self.sent.lock();
         sent.last_number += 1;
         let number = sent.last_number;
         let batch = Batch {
             term,
-            replies,
+            writes,
+            may_be_missed: false,
             _under_way,
         };
         sent.batches.insert(number, batch);
         (number, finished)
     }
 
-    /// Removes a batch that did not enter any log, and returns its waiters.
-    pub(crate) fn take_back(&self, number: u64) -> Option<Arc<Replies>> {
+    /// Removes a batch. The caller must respond to its waiters, or queue them again.
+    pub(crate) fn take_back(&self, number: u64) -> Option<Writes> {
         let batch = self.sent.lock().batches.remove(&number)?;
-        Some(batch.replies)
+        Some(batch.writes)
     }
 
     /// Responds to this member's batches in an applied entry.
     pub(crate) fn applied(&self, origins: &[Origin], outcomes: &mut [Outcome]) {
         for origin in origins.iter().filter(|origin| origin.sender == self.sender) {
-            let Some(replies) = self.take_back(origin.number) else {
+            let Some(Writes { replies, .. }) = self.take_back(origin.number) else {
                 continue;
             };
 
@@ -95,31 +105,44 @@ impl ForwardedWrites {
         }
     }
 
-    /// Refuses the batches for earlier terms, after an entry of `term` was applied.
-    pub(crate) fn term_applied(&self, term: u64) {
-        let late = {
+    /// Notes that this member does not see some committed entries, as when a snapshot replaces them.
+    /// It must be called before a later term counts as applied.
+    pub(crate) fn entries_missed(&self) {
+        for batch in self.sent.lock().batches.values_mut() {
+            batch.may_be_missed = !failpoint!(ForwardAfterSnapshot);
+        }
+    }
+
+    /// Whether a batch that was sent before `term` is still pending.
+    pub(crate) fn has_batch_before(&self, term: u64) -> bool {
+        let sent = self.sent.lock();
+        let oldest = sent.batches.values().next();
+        oldest.is_some_and(|batch| batch.term < term)
+    }
+
+    /// Removes the batches for earlier terms, after an entry of `term` was applied. Returns those
+    /// that were never committed, oldest first, and refuses those whose outcome is unknown.
+    pub(crate) fn term_applied(&self, term: u64) -> Vec<Writes> {
+        let (unknown, uncommitted): (Vec<_>, Vec<_>) = {
             let mut sent = self.sent.lock();
-            let mut late = Vec::new();
-            sent.batches.retain(|_, batch| {
-                let is_late = batch.term < term;
-                if is_late {
-                    late.push(batch.replies.clone());
-                }
-                !is_late
-            });
-            late
+            let (late, current): (BTreeMap<_, _>, _) = std::mem::take(&mut sent.batches)
+                .into_iter()
+                .partition(|(_, batch)| batch.term < term);
+            sent.batches = current;
+            late.into_values().partition(|batch| batch.may_be_missed)
         };
 
-        for replies in late {
-            replies.refuse(&Refusal::LeaderLost);
+        for batch in unknown {
+            batch.writes.replies.refuse(&Refusal::LeaderLost);
         }
+        uncommitted.into_iter().map(|batch| batch.writes).collect()
     }
 
     /// Removes batches whose waiters were all completed, for example by a timeout.
     pub(crate) fn forget_completed(&self) {
         let mut sent = self.sent.lock();
         sent.batches
-            .retain(|_, batch| !batch.replies.are_delivered());
+            .retain(|_, batch| !batch.writes.replies.are_delivered());
     }
 }
 
@@ -140,12 +163,19 @@ mod tests {
         }
     }
 
-    fn waiting(told: &Arc<RecordingSink>, tokens: &[u64]) -> Arc<Replies> {
-        Replies::to([Waiters {
+    fn waiting(told: &Arc<RecordingSink>, tokens: &[u64]) -> Writes {
+        let records = vec![Record::default(); tokens.len()];
+        let replies = Replies::to([Waiters {
             since: tokio::time::Instant::now(),
             sink: told.clone(),
             tokens: tokens.to_vec(),
-        }])
+        }]);
+        Writes { records, replies }
+    }
+
+    fn tokens_of(batches: Vec<Writes>) -> Vec<u64> {
+        let parts = batches.iter().flat_map(|it| it.replies.take());
+        parts.flat_map(|it| it.waiters.unwrap().tokens).collect()
     }
 
     fn done(revision: i64) -> Outcome {
@@ -176,15 +206,29 @@ mod tests {
     }
 
     #[test]
-    fn only_batches_for_earlier_terms_are_refused_when_a_term_begins() {
+    fn only_batches_for_earlier_terms_return_when_a_term_begins() {
         let (forwards, told) = (ForwardedWrites::of(1), Arc::new(RecordingSink::default()));
         forwards.begin(3, waiting(&told, &[1]));
-        let (later, _) = forwards.begin(4, waiting(&told, &[2]));
-        forwards.term_applied(3);
+        forwards.begin(3, waiting(&told, &[2]));
+        let (later, _) = forwards.begin(4, waiting(&told, &[3]));
+        assert!(forwards.term_applied(3).is_empty());
+        assert!(forwards.has_batch_before(4));
+
+        assert_eq!(tokens_of(forwards.term_applied(4)), [1, 2]);
+        assert!(!forwards.has_batch_before(4));
         assert_eq!(*told.0.lock(), []);
-        forwards.term_applied(4);
-        assert_eq!(*told.0.lock(), [(1, Err(Refusal::LeaderLost))]);
         assert!(forwards.take_back(later).is_some());
+    }
+
+    #[test]
+    fn a_batch_that_was_sent_before_a_snapshot_is_refused_when_a_term_begins() {
+        let (forwards, told) = (ForwardedWrites::of(1), Arc::new(RecordingSink::default()));
+        forwards.begin(3, waiting(&told, &[1]));
+        forwards.entries_missed();
+        forwards.begin(3, waiting(&told, &[2]));
+
+        assert_eq!(tokens_of(forwards.term_applied(4)), [2]);
+        assert_eq!(*told.0.lock(), [(1, Err(Refusal::LeaderLost))]);
     }
 
     #[test]

@@ -309,6 +309,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
 
         let _installing = InProgress::begin(&self.context.member_state.metrics.installing);
+        self.context.forwards.entries_missed();
         self.context.flusher.install(imported).await?;
         let (state, store) = (self.state.clone(), self.store.clone());
         let reloaded = run_blocking(move || state.lock().reload(&store)).await?;

@@ -188,7 +188,7 @@ impl ProposalQueue {
         }
     }
 
-    /// Puts batches back to the front of the queue after a failed attempt that certainly proposed
+    /// Puts batches back to the front of the queue after a failed attempt that certainly commits
     /// nothing.
     pub(crate) fn put_back(&self, batches: Vec<Batch>) {
         self.change(|waiting| {

@@ -29,6 +29,7 @@ mod coverage;
 mod disk;
 mod fault_pairs;
 mod faults;
+mod forwarded_writes;
 mod lasting_fault;
 mod leases;
 mod link_faults;
@@ -76,6 +77,10 @@ pub(crate) struct Arguments {
     /// Simulate overlapping reads on a distant follower instead.
     #[arg(long, requires = "seed", conflicts_with_all = ["auto_start", "pairs", "new_leader"])]
     overlapping_reads: bool,
+    /// Simulate elections while forwarded writes have no response instead.
+    #[arg(long, requires = "seed")]
+    #[arg(conflicts_with_all = ["auto_start", "pairs", "new_leader", "overlapping_reads"])]
+    forwarded_writes: bool,
     /// Count the round trips and syncs of each operation instead.
     #[arg(long, exclusive = true)]
     round_trips: bool,
@@ -130,6 +135,8 @@ fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
         (plan.cases, plan.members) = (Cases::NewLeader, new_leader::MEMBERS);
     } else if arguments.overlapping_reads {
         plan.cases = Cases::OverlappingReads;
+    } else if arguments.forwarded_writes {
+        plan.cases = Cases::ForwardedWrites;
     }
     let report = run::run(plan, arguments.verbose)?;
     for violation in &report.violations {

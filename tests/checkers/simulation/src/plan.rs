@@ -53,6 +53,8 @@ pub enum Cases {
     NewLeader,
     /// Only the case of `overlapping_reads.rs`.
     OverlappingReads,
+    /// Only the cases of `forwarded_writes.rs`.
+    ForwardedWrites,
 }
 
 impl Plan {

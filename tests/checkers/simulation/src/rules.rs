@@ -58,6 +58,13 @@ pub struct History {
     members: Option<(u64, Roles)>,
 }
 
+impl History {
+    /// The revisions of the applied writes, in the order of their numbers, from `number` on.
+    pub fn revisions_from(&self, number: u64) -> impl Iterator<Item = i64> {
+        self.writes.range(number..).map(|(_, revision)| *revision)
+    }
+}
+
 /// Members by id, and whether each is a learner.
 type Roles = BTreeMap<u64, bool>;
 

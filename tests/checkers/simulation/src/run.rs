@@ -73,6 +73,9 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         Cases::OverlappingReads => run_alone(&world, &mut sim, dirs.path(), |it, network| {
             it.check_overlapping_reads(network)
         }),
+        Cases::ForwardedWrites => run_alone(&world, &mut sim, dirs.path(), |it, _| {
+            it.check_forwarded_writes()
+        }),
     }
     world.lock().check_acked();
     let hosts = world.lock().hosts.len();

@@ -1,5 +1,6 @@
 //! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`,
-//! `new_leader.rs`, `overlapping_reads.rs`, `slowness.rs`, `sick_member.rs` and `fault_pairs.rs`.
+//! `new_leader.rs`, `overlapping_reads.rs`, `forwarded_writes.rs`, `slowness.rs`, `sick_member.rs`
+//! and `fault_pairs.rs`.
 
 use std::ops::RangeInclusive;
 

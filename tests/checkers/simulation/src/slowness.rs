@@ -116,7 +116,7 @@ impl Scenario<'_, '_> {
         self.require_revision(&roles.all, revision, limit_ms(missed_bytes))?;
         self.require_at_most_twice(network.throttled_bytes(), missed_bytes)?;
 
-        // Then it forwards one. A slow leader may step aside, which discards the value.
+        // Then it forwards one. A slow leader may step aside before it commits the value.
         let (before, needed_bytes) = (network.throttled_bytes(), (1 + copies) * VALUE_BYTES as u64);
         let may_step_aside = roles.slow == [leader];
         let has_moved = |facts: &Facts| highest_term(facts) > term;

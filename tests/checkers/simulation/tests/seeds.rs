@@ -68,6 +68,13 @@ fn every_operation_stays_within_its_round_trips_and_syncs() {
 }
 
 #[test]
+fn forwarded_writes_reach_the_next_leader_only_if_they_were_never_committed() {
+    for seed in 1..=4 {
+        assert!(simulate(&["--forwarded-writes", "--seed", &seed.to_string()]).success());
+    }
+}
+
+#[test]
 fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
     let seeds = times("KEYSTEAD_SIMULATION_SEEDS", 2, 200);
     for seed in 1..=seeds {
