@@ -33,7 +33,7 @@ def main() -> int:
     parser.add_argument("--servers", nargs="+", choices=SERVERS, default=SERVERS)
     parser.add_argument("--results", type=Path, default=RESULTS, help="for results and logs")
     parser.add_argument("--reuse", nargs="+", choices=SERVERS, default=[], help="take their stored first trials")
-    parser.add_argument("--jobs", type=int, default=2 * len(os.sched_getaffinity(0)), help="concurrent clusters")
+    parser.add_argument("--jobs", type=int, default=2 * len(os.sched_getaffinity(0)), help="concurrent light trials")
     parser.add_argument("--patience", type=int, default=1, help="multiplies every duration, for a busy machine")
     parser.add_argument("--losses-only", action="store_true", help="judge no calls and dials, which vary with the load")
     options = parser.parse_args()
@@ -48,10 +48,10 @@ def main() -> int:
 
     failures: list[str] = []
     print(f"Each cell has: {' / '.join(paths)}\n\n| scenario | {' | '.join(MEASURES)} |\n|---|---|---|---|---|")
-    # Fewer trials run at once if each has a standby too. On an overloaded machine, even etcd's logins time out.
-    for clusters in sorted({it.clusters for it in scenarios}):
-        group = [it for it in scenarios if it.clusters == clusters]
-        failures += run_all(group, max(1, options.jobs // clusters), paths, options)
+    # Fewer heavy trials run at once. On an overloaded machine, clients stall for seconds, and etcd's logins time out.
+    for weight in sorted({it.weight for it in scenarios}):
+        group = [it for it in scenarios if it.weight == weight]
+        failures += run_all(group, max(1, options.jobs // weight), paths, options)
     print("", *failures, f"The logs are in {options.results}.", sep="\n")
     return bool(failures)
 

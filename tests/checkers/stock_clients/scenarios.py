@@ -30,9 +30,9 @@ class Scenario(NamedTuple):
         return self.fault in (Hung, Lagging, Partitioned) and not self.prefers_failover
 
     @property
-    def clusters(self) -> int:
-        """How many clusters a trial starts: the primary, and in a switchover also a standby."""
-        return 2 if issubclass(self.fault, faults.Demoted) else 1
+    def weight(self) -> int:
+        """How many ordinary trials cost as much CPU. A switchover has a second cluster, and a lag a bulk writer."""
+        return 2 if issubclass(self.fault, (faults.Demoted, Lagging)) else 1
 
     @property
     def must_move_clients(self) -> bool:
