@@ -59,6 +59,15 @@ async fn shown_after(running: &mut Running, words: &str) -> String {
     }
 }
 
+/// Removes what `register` reports if it is faster than its program, with which it shares stderr.
+fn without_progress(output: &str) -> String {
+    let reports = ["keystead: registered ", "keystead: withdrew "];
+    let lines = output.split_inclusive('\n');
+    lines
+        .filter(|line| !reports.iter().any(|it| line.starts_with(it)))
+        .collect()
+}
+
 fn pid(text: &str) -> Pid {
     Pid::from_raw(text.parse().expect("a number")).expect("it is positive")
 }
@@ -93,7 +102,7 @@ async fn a_program_inherits_what_it_would_under_flock() {
         let report = async |command: &str| {
             let script = format!("exec 9>&1; {setting} {command} {program}");
             let (code, output, _) = finish(&mut bash(&server, &script)).await;
-            (code, output)
+            (code, without_progress(&output))
         };
         let control = report(FLOCK).await;
         assert!(control.0 == 0 && !control.1.is_empty(), "{setting}");
