@@ -33,13 +33,22 @@ async fn on_each(test: impl AsyncFn(&Server)) {
     on_each_with(&[], async |server| test(server).await).await;
 }
 
-/// A command for a server.
+/// A command for a server. Its signals are the default ones, even if the tests run as a background
+/// job, which ignores SIGINT.
 fn command<A: AsRef<OsStr>>(server: &Server, arguments: impl IntoIterator<Item = A>) -> Command {
-    let mut command = Command::new(keystead());
+    let mut command = with_signals(server, "--default-signal");
+    command.args(arguments);
     command
+}
+
+/// `keystead` for a server, without arguments. `disposition` is an option of `env`.
+fn with_signals(server: &Server, disposition: &str) -> Command {
+    let mut command = Command::new("env");
+    command
+        .arg(disposition)
+        .arg(keystead())
         .env("ETCDCTL_ENDPOINTS", format!("http://{}", server.address()))
         .env("ETCDCTL_COMMAND_TIMEOUT", "60s")
-        .args(arguments)
         .kill_on_drop(true);
     command
 }

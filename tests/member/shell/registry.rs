@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use super::running::{Running, next_line};
-use super::{command, connect, finish, line, on_each, run};
+use super::{command, connect, finish, line, on_each, run, with_signals};
 
 /// The lease survives a frozen machine.
 const REGISTER: &str = "register svc/api a:1 --ttl 10m";
@@ -326,18 +326,8 @@ async fn without_a_program_sighup_withdraws_the_address_unless_it_is_ignored() {
         .await
         .expect("it is built");
     let hang_up = async |disposition: &str| {
-        let register = command(&server, REGISTER.split(' '));
-        let register = register.as_std();
-        let mut env = Command::new("env");
-        env.arg(disposition)
-            .arg(register.get_program())
-            .args(register.get_args());
-        env.envs(
-            register
-                .get_envs()
-                .filter_map(|(name, value)| Some((name, value?))),
-        );
-        let mut running = Running::start(env.kill_on_drop(true));
+        let mut env = with_signals(&server, disposition);
+        let mut running = Running::start(env.args(REGISTER.split(' ')));
         running.reports("registered").await;
         running.send(Signal::HUP);
         running

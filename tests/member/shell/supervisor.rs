@@ -78,13 +78,7 @@ async fn signals_reach_the_program_and_do_not_end_the_command() {
         traps.join("; ")
     );
     for line in [LOCK, ONCE, REGISTER] {
-        // The test itself may run with signals ignored, as under `nohup`.
-        let plain = script(&server, line, &text);
-        let mut env = Command::new("env");
-        env.arg("--default-signal").arg(keystead());
-        env.args(plain.as_std().get_args()).kill_on_drop(true);
-        env.env("ETCDCTL_ENDPOINTS", server.address().to_string());
-        let mut running = Running::start(env.env("ETCDCTL_COMMAND_TIMEOUT", "60s"));
+        let mut running = Running::start(&mut script(&server, line, &text));
         next_line(&mut running.output).await.expect("it starts");
         for (signal, name) in signals {
             running.send(signal);
