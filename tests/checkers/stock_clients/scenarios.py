@@ -31,7 +31,7 @@ class Scenario(NamedTuple):
 
     @property
     def weight(self) -> int:
-        """How many ordinary trials cost as much CPU. A switchover has a second cluster, and a lag a bulk writer."""
+        """How many light trials this one counts as. A second cluster or a bulk writer needs more CPU."""
         return 2 if issubclass(self.fault, (faults.Demoted, Lagging)) else 1
 
     @property

@@ -59,7 +59,8 @@ async fn shown_after(running: &mut Running, words: &str) -> String {
     }
 }
 
-/// Removes what `register` reports if it is faster than its program, with which it shares stderr.
+/// Removes the progress lines of `register`, which appear only if it registers before its program
+/// ends.
 fn without_progress(output: &str) -> String {
     let reports = ["keystead: registered ", "keystead: withdrew "];
     let lines = output.split_inclusive('\n');

@@ -41,7 +41,8 @@ fn command<A: AsRef<OsStr>>(server: &Server, arguments: impl IntoIterator<Item =
     command
 }
 
-/// `keystead` for a server, without arguments. `disposition` is an option of `env`.
+/// A `keystead` command for a server, still without arguments. `env` sets its signal handling from
+/// `disposition`, such as `--ignore-signal=HUP`.
 fn with_signals(server: &Server, disposition: &str) -> Command {
     let mut command = Command::new("env");
     command
