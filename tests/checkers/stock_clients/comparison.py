@@ -5,9 +5,10 @@ Each kind of client is compared by itself, so that one's gain cannot hide anothe
 
 from collections.abc import Iterator
 from fractions import Fraction
+from statistics import mean
 
 from clients import ALL, DEADLINE_SECS, Client
-from faults import Full, Hung, Lagging, Starting
+from faults import Full, Hung, Killed, Lagging, Starting
 from rules import has_dropped_watch
 from scenarios import STREAM_PATIENCE_SECS, Scenario
 from trial import Trial
@@ -16,6 +17,8 @@ CALLS, WATCHES, LEASES, DIALS = MEASURES = ["failed calls", "ended watches and w
 # Elections and backoffs are random, so two runs on one server differ: by this much for each client, and by this factor.
 # A kind of client that loses no watch or lease on the control must lose none.
 NOISE = {CALLS: (2, 1.25), WATCHES: (0, 2), LEASES: (0, 1.5), DIALS: (2, 1.25)}
+# The time from a restart to the first successful probe differs by this much, because the election's timer is random.
+RESTART_NOISE_SECS = 0.9
 
 
 def count(measure: str, trials: list[Trial], name: str | None = None) -> Fraction:
@@ -43,6 +46,17 @@ def worse(measure: str, ours: list[Trial], control: list[Trial]) -> Iterator[str
         noise = each * sum(it.name == name for it in ours[0].clients)
         if count(measure, ours, name) > Fraction(factor) * count(measure, control, name) + noise:
             yield name
+
+
+def restart_delay(ours: list[Trial], control: list[Trial]) -> float | None:
+    """How much later than on the control a member is ready after all were killed, if that is more than noise.
+
+    The clients' harm would not show a short delay, because they are still waiting for their next dial.
+    """
+    if (ours[0].scenario.fault, ours[0].scenario.target) != (Killed, "all"):
+        return None
+    secs = mean(it.ready_again - it.left for it in ours) - mean(it.ready_again - it.left for it in control)
+    return secs if secs > RESTART_NOISE_SECS * ours[0].patience else None
 
 
 def exception(measure: str, ours: list[Trial], etcd: list[Trial], name: str) -> str | None:

@@ -13,7 +13,7 @@ from concurrent.futures import Future, ProcessPoolExecutor
 from pathlib import Path
 
 import rules
-from comparison import LEASES, MEASURES, WATCHES, count, exception, may_trail_release, worse
+from comparison import LEASES, MEASURES, WATCHES, count, exception, may_trail_release, restart_delay, worse
 from faults import Hung
 from members import KEYSTEAD, RESULTS, last_release, oracle
 from scenarios import SCENARIOS, Scenario
@@ -121,6 +121,9 @@ def compare(scenario: Scenario, trials: dict[str, list[Trial]], judged: list[str
                     marks.add("**worse**")
                     failures.append(f"{name} has more {measure} than on {server}: {cell(measure, trials, name)}")
         cells.append(" ".join([cell(measure, trials), *sorted(marks)]))
+    for server, control in trials.items():
+        if ours and control and (secs := restart_delay(ours, control)):
+            failures.append(f"the members are ready {secs:.1f} s later than on {server}")
     return f"| {' | '.join(cells)} |", failures
 
 

@@ -12,6 +12,9 @@ LASTING_SECS = 40
 # Just past the others: a slow sync (1 s), no leader (3 s after the election timeout), a hung WAL or a lag (5 s), and a
 # hung store (10 s). A full disk has none.
 BRIEF_SECS = {Hung: [2, 7, 12], Partitioned: [7], Frozen: [7], Full: [3]}
+# gRPC redials 4.3 to 6 s after a kill, and again after 7.6 to 10.9 s. The election after this outage ends between the
+# two. If it ended within such a range, gRPC's jitter would decide whether a client has to wait for another dial.
+OUTAGE_SECS = 5
 
 
 class Scenario(NamedTuple):
@@ -49,7 +52,8 @@ SCENARIOS: list[Scenario] = []
 for fault, durations in BRIEF_SECS.items():
     SCENARIOS += [Scenario(fault, target, secs) for secs in durations for target in ("follower", "leader", "all")]
     SCENARIOS += [*_lasting(fault), Scenario(fault, "all")]
-SCENARIOS += [Scenario(faults.Restarted, "all", 0), Scenario(Killed, "all", 7), Scenario(Lagging, "follower", 7)]
+SCENARIOS += [Scenario(faults.Restarted, "all", 0), Scenario(Killed, "all", OUTAGE_SECS)]
+SCENARIOS += [Scenario(Lagging, "follower", 7)]
 for fault in (Killed, Lagging, faults.Starting, faults.Damaged, faults.Standby, faults.Demoted):
     SCENARIOS += _lasting(fault)
 for fault in (Hung, Partitioned, Lagging):

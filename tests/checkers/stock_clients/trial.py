@@ -40,6 +40,8 @@ class Trial:
     # From then until `leaving`, the bad member was running but not ready, and a healthy one was ready.
     noticed: float | None = None
     kills: list[float] = field(default_factory=list)
+    # When the first victim was ready again.
+    ready_again: float = 0
     # The member that serves again afterwards.
     returned: int | None = None
     # When each version of the watched key was written.
@@ -119,6 +121,8 @@ class Trial:
 
     def _recover(self, fault: Fault) -> None:
         if fault.serves_after:
+            until(lambda: any(it.last_ready > self.left for it in fault.victims), "a member", 90, pause_secs=0.05)
+            self.ready_again = time.time()
             until(lambda: all(it.last_ready > self.left for it in fault.victims), "the members to return", 90)
             self.returned = fault.bad.id()
         # The calls that began during the fault end in this time.
