@@ -17,7 +17,9 @@ CALLS, WATCHES, LEASES, DIALS = MEASURES = ["failed calls", "ended watches and w
 # Elections and backoffs are random, so two runs on one server differ: by this much for each client, and by this factor.
 # A kind of client that loses no watch or lease on the control must lose none.
 NOISE = {CALLS: (2, 1.25), WATCHES: (0, 2), LEASES: (0, 1.5), DIALS: (2, 1.25)}
-# The time from a restart to the first successful probe differs by this much, because the election's timer is random.
+# The restart time is judged only after all members were killed, so it has no column in the table.
+RESTART = "restart time"
+# The time from a restart until a member is ready varies by this much between runs: the election's timer is random.
 RESTART_NOISE_SECS = 0.9
 
 
@@ -49,14 +51,20 @@ def worse(measure: str, ours: list[Trial], control: list[Trial]) -> Iterator[str
 
 
 def restart_delay(ours: list[Trial], control: list[Trial]) -> float | None:
-    """How much later than on the control a member is ready after all were killed, if that is more than noise.
+    """How much longer than on the control a member takes to become ready after all restart, if that exceeds the noise.
 
-    The clients' harm would not show a short delay, because they are still waiting for their next dial.
+    The first member is compared with the control's first, and so on. The clients' harm would not show a short delay,
+    because they are still waiting for their next dial.
     """
     if (ours[0].scenario.fault, ours[0].scenario.target) != (Killed, "all"):
         return None
-    secs = mean(it.ready_again - it.left for it in ours) - mean(it.ready_again - it.left for it in control)
+    secs = max(mine - theirs for mine, theirs in zip(_return_secs(ours), _return_secs(control), strict=True))
     return secs if secs > RESTART_NOISE_SECS * ours[0].patience else None
+
+
+def _return_secs(trials: list[Trial]) -> list[float]:
+    """The mean time until the first member was ready, until the second was, and so on."""
+    return [mean(secs) for secs in zip(*(it.return_secs for it in trials), strict=True)]
 
 
 def exception(measure: str, ours: list[Trial], etcd: list[Trial], name: str) -> str | None:

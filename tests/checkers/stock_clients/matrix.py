@@ -1,6 +1,7 @@
 """Runs each scenario on etcd, the last release and the working tree, and prints a table of the harm to their clients.
 
-Fails if a client is worse off with the working tree, or if that breaks one of the promises in rules.py.
+Fails if a client is worse off with the working tree, if its members restart more slowly, or if it breaks one of the
+promises in rules.py.
 """
 
 import argparse
@@ -13,7 +14,7 @@ from concurrent.futures import Future, ProcessPoolExecutor
 from pathlib import Path
 
 import rules
-from comparison import LEASES, MEASURES, WATCHES, count, exception, may_trail_release, restart_delay, worse
+from comparison import LEASES, MEASURES, RESTART, WATCHES, count, exception, may_trail_release, restart_delay, worse
 from faults import Hung
 from members import KEYSTEAD, RESULTS, last_release, oracle
 from scenarios import SCENARIOS, Scenario
@@ -35,7 +36,7 @@ def main() -> int:
     parser.add_argument("--reuse", nargs="+", choices=SERVERS, default=[], help="take their stored first trials")
     parser.add_argument("--jobs", type=int, default=2 * len(os.sched_getaffinity(0)), help="concurrent light trials")
     parser.add_argument("--patience", type=int, default=1, help="multiplies every duration, for a busy machine")
-    parser.add_argument("--losses-only", action="store_true", help="judge no calls and dials, which vary with the load")
+    parser.add_argument("--losses-only", action="store_true", help="judge nothing that varies with the load")
     options = parser.parse_args()
     scenarios = [it for it in SCENARIOS if any(fnmatch.fnmatch(str(it), pattern) for pattern in options.patterns)]
     if not scenarios:
@@ -87,7 +88,7 @@ def run(scenario: Scenario, number: int, server: str, binary: Path, options: arg
 
 def judge(scenario: Scenario, first: Round, further: Iterable[Round], options: argparse.Namespace) -> Iterator[str]:
     """Prints the scenario's row, and yields its failures. The further rounds start only when they are read."""
-    judged = [WATCHES, LEASES] if options.losses_only else MEASURES
+    judged = [WATCHES, LEASES] if options.losses_only else [*MEASURES, RESTART]
     if "tree" in first:
         yield from rules.violations(first["tree"].result())
     row, failures = compare(scenario, results([first], options.servers), judged)
@@ -121,9 +122,9 @@ def compare(scenario: Scenario, trials: dict[str, list[Trial]], judged: list[str
                     marks.add("**worse**")
                     failures.append(f"{name} has more {measure} than on {server}: {cell(measure, trials, name)}")
         cells.append(" ".join([cell(measure, trials), *sorted(marks)]))
-    for server, control in trials.items():
+    for server, control in trials.items() if RESTART in judged else []:
         if ours and control and (secs := restart_delay(ours, control)):
-            failures.append(f"the members are ready {secs:.1f} s later than on {server}")
+            failures.append(f"a member is ready {secs:.1f} s later than on {server}")
     return f"| {' | '.join(cells)} |", failures
 
 

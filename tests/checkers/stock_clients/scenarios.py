@@ -12,8 +12,8 @@ LASTING_SECS = 40
 # Just past the others: a slow sync (1 s), no leader (3 s after the election timeout), a hung WAL or a lag (5 s), and a
 # hung store (10 s). A full disk has none.
 BRIEF_SECS = {Hung: [2, 7, 12], Partitioned: [7], Frozen: [7], Full: [3]}
-# gRPC redials 4.3 to 6 s after a kill, and again after 7.6 to 10.9 s. The election after this outage ends between the
-# two. If it ended within such a range, gRPC's jitter would decide whether a client has to wait for another dial.
+# gRPC redials about 5 s after a kill, and again after about 9 s. The election after this outage ends well before the
+# later dial. If the two coincided, gRPC's jitter would decide whether a client waits for one more and loses its lease.
 OUTAGE_SECS = 5
 
 

@@ -40,8 +40,8 @@ class Trial:
     # From then until `leaving`, the bad member was running but not ready, and a healthy one was ready.
     noticed: float | None = None
     kills: list[float] = field(default_factory=list)
-    # When the first victim was ready again.
-    ready_again: float = 0
+    # For each victim, the time from `left` until it was ready again, in ascending order.
+    return_secs: list[float] = field(default_factory=list)
     # The member that serves again afterwards.
     returned: int | None = None
     # When each version of the watched key was written.
@@ -121,13 +121,17 @@ class Trial:
 
     def _recover(self, fault: Fault) -> None:
         if fault.serves_after:
-            until(lambda: any(it.last_ready > self.left for it in fault.victims), "a member", 90, pause_secs=0.05)
-            self.ready_again = time.time()
-            until(lambda: all(it.last_ready > self.left for it in fault.victims), "the members to return", 90)
+            until(lambda: self._note_returns(fault), "the members to return", 90, pause_secs=0.05)
             self.returned = fault.bad.id()
         # The calls that began during the fault end in this time.
         time.sleep(max(0, self.left + DEADLINE_SECS * self.patience - time.time()))
         self._wait_for_each(lambda it: it.is_quiet or it.losses("lease") or self.has_recovered(it))
+
+    def _note_returns(self, fault: Fault) -> bool:
+        """Times the victims that are newly ready, and returns whether all are."""
+        ready = sum(it.last_ready > self.left for it in fault.victims)
+        self.return_secs += [time.time() - self.left] * (ready - len(self.return_secs))
+        return ready == len(fault.victims)
 
     def _wait_for_each(self, condition: Callable[[Client], object]) -> None:
         with contextlib.suppress(TimeoutError):
