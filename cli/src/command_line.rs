@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use keystead_config::Defaults;
 
 use crate::abbreviations::{expand_help, with_old_abbreviations};
 use crate::command_error::Result;
@@ -178,6 +179,7 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
         .and_then(|matches| {
             let mut line = CommandLine::from_arg_matches(&matches)?;
             line.globals.record_sources(&matches);
+            line.globals.defaults = Defaults::of(program);
             Ok(line)
         });
     let CommandLine { globals, command } = match read {

@@ -12,6 +12,7 @@ use keystead_client::{
     CallOptions, Client, ConnectOptions, Credentials, Identity, Member, Tls, look_up_endpoints,
     split_endpoints,
 };
+use keystead_config::Defaults;
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -38,6 +39,8 @@ pub struct Context {
     pub printer: Printer,
     /// See [`GlobalOptions::has_format_option`].
     pub has_format_option: bool,
+    /// Whose defaults apply, by the name of the program.
+    pub defaults: Defaults,
     /// The time limit of a command.
     pub timeout: Duration,
     /// The time limit, if the user set one.
@@ -114,6 +117,7 @@ impl Context {
             has_profile_endpoints,
             printer,
             has_format_option: globals.has_format_option,
+            defaults: globals.defaults,
             timeout,
             explicit_timeout: globals.command_timeout,
             encrypted,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
+use keystead_config::Defaults;
 
 use crate::command_error::DEFAULT_ENDPOINT;
 
@@ -125,6 +126,9 @@ pub struct GlobalOptions {
     /// commands with formats.
     #[arg(skip)]
     pub has_format_option: bool,
+    /// Whose defaults apply, by the name of the program.
+    #[arg(skip)]
+    pub defaults: Defaults,
     /// Where the options of `CONNECTION` came from, by their ids.
     #[arg(skip)]
     sources: HashMap<&'static str, ValueSource>,

@@ -12,7 +12,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 
 use keystead_config::{
-    ConfigError, FlagSet, OTHER_PORTS, ParseError, REPORTED_VERSION, STOP_WITH_STDIN,
+    ConfigError, Defaults, FlagSet, OTHER_PORTS, ParseError, REPORTED_VERSION, STOP_WITH_STDIN,
 };
 use keystead_logging::LogOptions;
 use keystead_server::tls::redact;
@@ -67,12 +67,7 @@ struct Start {
 
 /// Builds the configuration and starts the log.
 fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
-    let suffix = if program == "etcd" {
-        "etcd"
-    } else {
-        "keystead"
-    };
-    let mut config = keystead_config::build(flags, suffix)?;
+    let mut config = keystead_config::build(flags, Defaults::of(program))?;
     config.commit = version::COMMIT;
     let source = keystead_config::standby_source(flags)?.map(connect_options);
     if let Some(tls) = source.as_ref().map(|source| source.tls.clone()) {

@@ -5,16 +5,17 @@ use keystead_server::Config;
 use keystead_server::tls::redact;
 
 use crate::args::{ParseError, read};
+use crate::defaults::Defaults;
 use crate::file;
 use crate::flag_set::{ConfigError, FlagSet};
 use crate::flags::standby::StandbySource;
 use crate::flags::{self, TABLE};
 
-/// Builds the configuration. The default data directory is `<name>.<suffix>`.
+/// Builds the configuration.
 ///
 /// # Errors
 /// A message that names the flag and says what to do.
-pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
+pub fn build(flags: &FlagSet, defaults: Defaults) -> Result<Config, ConfigError> {
     let mut config = Config::default();
     for flag in TABLE.flags().filter(|flag| flags.get(flag.name).is_some()) {
         if let Some(field) = flag.field(&mut config) {
@@ -22,7 +23,7 @@ pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
         }
     }
     let gates = flags::gates::of(flags)?;
-    flags::member::apply(flags, suffix, &mut config)?;
+    flags::member::apply(flags, defaults, &mut config)?;
     flags::tls::apply(flags, &mut config)?;
     flags::monitoring::apply(flags, &mut config)?;
     flags::discovery::apply(flags, &mut config)?;
@@ -42,7 +43,7 @@ pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
 /// # Errors
 /// Why that member would not start.
 pub fn read_config_file(path: &str) -> Result<Config, String> {
-    from_file(path, |flags| build(flags, "keystead"))
+    from_file(path, |flags| build(flags, Defaults::Keystead))
 }
 
 /// Returns the other sites of the member that is started with `--config-file`, if it has any.
@@ -75,7 +76,7 @@ pub fn read_environment() -> Result<Config, String> {
     let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
     let config = match read("keystead", std::iter::empty(), environment) {
-        Ok(flags) => build(&flags, "keystead"),
+        Ok(flags) => build(&flags, Defaults::Keystead),
         Err(ParseError::Invalid(error)) => Err(error),
         Err(ParseError::Help(_)) => unreachable!("only an argument asks for help"),
     };
@@ -115,7 +116,7 @@ mod tests {
         let args = args.iter().map(|arg| (*arg).to_owned());
         build(
             &crate::args::read("serve", args, std::iter::empty()).expect("known flags"),
-            "keystead",
+            Defaults::Keystead,
         )
     }
 

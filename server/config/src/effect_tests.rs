@@ -75,7 +75,7 @@ fn outcome(settings: &str) -> Result<(String, String), ConfigError> {
         let (name, text) = setting.split_once('=').expect("a name and a value");
         assert!(flags.take(name, text, Origin::Flag)?, "{name} is unknown");
     }
-    let config = config::build(&flags, "keystead")?;
+    let config = config::build(&flags, crate::Defaults::Keystead)?;
     let log = flags::logging::log(&flags, &LogOptions::default())?;
     let source = flags::standby::source(&flags)?;
     let stops = flags.switch(STOP_WITH_STDIN)?;

@@ -10,6 +10,7 @@
 mod addresses;
 mod args;
 mod config;
+mod defaults;
 #[cfg(test)]
 mod effect_tests;
 mod field;
@@ -24,6 +25,7 @@ mod yaml;
 
 pub use args::{OTHER_PORTS, ParseError, command, read};
 pub use config::{build, read_config_file, read_environment, read_standby_source, warnings};
+pub use defaults::Defaults;
 pub use flag_set::{ConfigError, FlagSet};
 pub use flags::logging::log as log_options;
 pub use flags::standby::{StandbySource, source as standby_source};

@@ -268,7 +268,7 @@ mod tests {
                 let mut flags = FlagSet::new(TABLE);
                 let taken = flags.take(FLAG, &format!("{name}={on}"), Origin::Flag);
                 assert_eq!(taken, Ok(true));
-                let config = crate::config::build(&flags, "keystead");
+                let config = crate::config::build(&flags, crate::Defaults::Keystead);
                 let warnings = config
                     .as_ref()
                     .map(|config| crate::config::warnings(&flags, config));

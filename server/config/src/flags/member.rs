@@ -9,6 +9,7 @@ use keystead_server::config::{
 };
 
 use crate::addresses::{client_urls, listeners, urls};
+use crate::defaults::Defaults;
 use crate::flag::{Flag, derived, field, flag};
 use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
@@ -116,11 +117,15 @@ pub const FLAGS: &[Flag] = &[
 ];
 
 /// Sets the directories, the listeners, the times of elections and the quota. The default data
-/// directory is `<name>.<suffix>`.
+/// directory is `<name>.keystead`, or `<name>.etcd` with etcd's defaults.
 ///
 /// # Errors
 /// etcd's message for a URL that cannot be listened on, or for times that do not fit each other.
-pub fn apply(flags: &FlagSet, suffix: &str, config: &mut Config) -> Result<(), ConfigError> {
+pub fn apply(flags: &FlagSet, defaults: Defaults, config: &mut Config) -> Result<(), ConfigError> {
+    let suffix = match defaults {
+        Defaults::Keystead => "keystead",
+        Defaults::Etcd => "etcd",
+    };
     let named = || format!("{}.{suffix}", config.name).into();
     config.data_dir = flags.text("data-dir").map_or_else(named, PathBuf::from);
     config.wal_dir = flags.text("wal-dir").map(PathBuf::from);

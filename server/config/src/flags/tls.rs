@@ -490,7 +490,7 @@ mod tests {
     fn built(args: &str) -> Result<Config, ConfigError> {
         let args = args.split_whitespace().map(str::to_owned);
         let flags = crate::args::read("serve", args, std::iter::empty());
-        crate::config::build(&flags.expect("known flags"), "keystead")
+        crate::config::build(&flags.expect("known flags"), crate::Defaults::Keystead)
     }
 
     #[test]
