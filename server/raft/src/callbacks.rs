@@ -18,6 +18,13 @@ pub trait ReplySink: Send + Sync {
     /// Called on the core thread. If a proposal is refused immediately, it is called inside
     /// `propose` on the caller's thread.
     fn deliver(&self, replies: Vec<(u64, Outcome)>);
+
+    /// Whether the caller of a proposal has stopped waiting. It may already have made a later
+    /// write, which this one would overwrite. So the record is neither proposed nor sent to a
+    /// leader from then on, and gets `Refusal::Timeout` instead.
+    fn is_abandoned(&self, _token: u64) -> bool {
+        false
+    }
 }
 
 /// A response to another member that is still being computed.

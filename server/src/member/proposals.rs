@@ -7,11 +7,15 @@
 //!
 //! No single request costs an allocation or a wake-up across threads. The services use it on the
 //! shard's own thread.
+//!
+//! A write is abandoned when its call is cancelled or passes its deadline. Consensus asks the
+//! `ReplyBox` about that each time it is about to propose or forward the write.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::task::{Context, Wake, Waker};
+use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::internal::Record;
@@ -20,6 +24,7 @@ use keystead_state::{Outcome, Refusal, Reply};
 use parking_lot::Mutex;
 use slab::Slab;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::header::Headers;
 use super::local_member::LocalMember;
@@ -29,7 +34,8 @@ use crate::net::Responder;
 use crate::net::grpc::framed;
 use crate::threads::task::spawn_local;
 
-/// How often to check the clients' deadlines. Clients also check them, so this only frees memory.
+/// How often to respond to calls that have passed their deadlines. Clients and consensus check the
+/// deadlines themselves, so this only frees memory.
 const DEADLINES_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The writes of one shard.
@@ -39,23 +45,40 @@ pub struct Proposals {
     queue: RefCell<Vec<(u64, Record)>>,
     /// Notified when the queue is no longer empty.
     filled: Notify,
-    slots: RefCell<Slab<Slot>>,
+    /// The calls that wait for the outcomes of their records. A record's token is the index of its
+    /// slot, which stays in use until consensus has responded. It is empty once the call has ended.
+    slots: RefCell<Slab<Option<Responder>>>,
     replies: Arc<ReplyBox>,
+    /// Wakes [`ReplyBox::cancelled`].
+    on_cancel: Waker,
 }
 
-/// A client's call that waits for the outcome of a record. The record's token is the index of its
-/// slot. The slot stays in use until consensus has responded.
-struct Slot {
-    /// None if the client's deadline has passed and it got that response.
-    responder: Option<Responder>,
-    deadline: Option<Instant>,
-}
-
-/// The outcomes that the core thread has delivered to the shard.
+/// What the shard shares with the core thread.
 #[derive(Default)]
 struct ReplyBox {
+    /// The outcomes that the core thread has delivered.
     outcomes: Mutex<Vec<(u64, Outcome)>>,
     delivered: Notify,
+    /// The time from which the caller no longer waits, by token.
+    deadlines: Mutex<Vec<Option<Instant>>>,
+    /// Notified when a client may have cancelled a waiting call.
+    cancelled: Notify,
+}
+
+impl ReplyBox {
+    fn set_deadline(&self, token: usize, deadline: Option<Instant>) {
+        let mut deadlines = self.deadlines.lock();
+        if deadlines.len() <= token {
+            deadlines.resize(token + 1, None);
+        }
+        deadlines[token] = deadline;
+    }
+}
+
+impl Wake for ReplyBox {
+    fn wake(self: Arc<Self>) {
+        self.cancelled.notify_one();
+    }
 }
 
 impl ReplySink for ReplyBox {
@@ -69,18 +92,25 @@ impl ReplySink for ReplyBox {
         drop(outcomes);
         self.delivered.notify_one();
     }
+
+    fn is_abandoned(&self, token: u64) -> bool {
+        let deadline = self.deadlines.lock()[token as usize];
+        deadline.is_some_and(|deadline| deadline <= Instant::now())
+    }
 }
 
 impl Proposals {
     /// Starts the shard's two tasks. They run as long as its runtime.
     pub(crate) fn start(member: Arc<LocalMember>, metrics: Arc<ShardMetrics>) -> Rc<Self> {
+        let replies = Arc::new(ReplyBox::default());
         let proposals = Rc::new(Self {
             member,
             metrics,
             queue: RefCell::default(),
             filled: Notify::new(),
             slots: RefCell::default(),
-            replies: Arc::default(),
+            on_cancel: replies.clone().into(),
+            replies,
         });
 
         spawn_local(proposals.clone().propose_batches());
@@ -88,13 +118,13 @@ impl Proposals {
         proposals
     }
 
-    /// Proposes `record` and sends its outcome to `responder`.
-    pub fn submit(&self, record: Record, responder: Responder, timeout: Option<Duration>) {
-        let deadline = timeout.map(|timeout| Instant::now() + timeout);
-        let token = self.slots.borrow_mut().insert(Slot {
-            responder: Some(responder),
-            deadline,
-        });
+    /// Proposes `record` and sends its outcome to `responder`, unless the call is already cancelled.
+    pub fn submit(&self, record: Record, mut responder: Responder, deadline: Option<Instant>) {
+        if is_cancelled(&mut responder, &self.on_cancel) {
+            return responder.refuse(&GrpcStatus::cancelled());
+        }
+        let token = self.slots.borrow_mut().insert(Some(responder));
+        self.replies.set_deadline(token, deadline);
         let pending = self.slots.borrow().len();
         self.metrics.pending_proposals.set(pending as u64);
 
@@ -106,8 +136,8 @@ impl Proposals {
     }
 
     /// Proposes the queued records. The first record wakes this task. It runs after all connections
-    /// that were ready at that time, so their records share the batch. While calls wait, it also
-    /// checks their deadlines.
+    /// that were ready at that time, so their records share the batch. It also ends the abandoned
+    /// calls.
     async fn propose_batches(self: Rc<Self>) {
         let sink: Arc<dyn ReplySink> = self.replies.clone();
         let mut deadlines = self.member.consensus.cadence().interval(DEADLINES_INTERVAL);
@@ -120,7 +150,8 @@ impl Proposals {
                     let batch = self.queue.replace_with(|it| Vec::with_capacity(it.len()));
                     self.member.consensus.propose(&sink, batch);
                 }
-                _ = deadlines.tick(), if is_waiting => self.time_out(Instant::now()),
+                () = self.replies.cancelled.notified() => self.end_abandoned_calls(),
+                _ = deadlines.tick(), if is_waiting => self.end_abandoned_calls(),
             }
         }
     }
@@ -142,8 +173,16 @@ impl Proposals {
                     self.member.budget.responses.count_refusal();
                 }
             }
-            if let Some(responder) = slot.and_then(|slot| slot.responder) {
-                respond(&self.member.headers, responder, outcome);
+            let Some(mut responder) = slot.flatten() else {
+                continue;
+            };
+            // The response would otherwise wake `on_cancel`.
+            let _ = is_cancelled(&mut responder, Waker::noop());
+            match outcome {
+                Err(Refusal::Timeout) if self.replies.is_abandoned(token) => {
+                    responder.refuse(&GrpcStatus::deadline_exceeded());
+                }
+                outcome => respond(&self.member.headers, responder, outcome),
             }
         }
 
@@ -151,15 +190,23 @@ impl Proposals {
         self.metrics.pending_proposals.set(pending as u64);
     }
 
-    fn time_out(&self, now: Instant) {
-        for (_, slot) in self.slots.borrow_mut().iter_mut() {
-            if slot.deadline.is_some_and(|deadline| deadline <= now)
-                && let Some(responder) = slot.responder.take()
-            {
+    fn end_abandoned_calls(&self) {
+        for (token, slot) in self.slots.borrow_mut().iter_mut() {
+            if let Some(responder) = slot.take_if(|_| self.replies.is_abandoned(token as u64)) {
                 responder.refuse(&GrpcStatus::deadline_exceeded());
+            } else if let Some(responder) = slot.take_if(|it| is_cancelled(it, &self.on_cancel)) {
+                self.replies.set_deadline(token, Some(Instant::now()));
+                responder.refuse(&GrpcStatus::cancelled());
             }
         }
     }
+}
+
+/// Whether the client has cancelled the call. If not, `waker` is woken when it does.
+fn is_cancelled(responder: &mut Responder, waker: &Waker) -> bool {
+    responder
+        .poll_closed(&mut Context::from_waker(waker))
+        .is_ready()
 }
 
 fn respond(headers: &Headers, responder: Responder, outcome: Outcome) {

@@ -52,17 +52,9 @@ impl Election {
 
     pub(super) fn proclaim(&self, call: Call) {
         let member = self.member.clone();
-        respond_to_unary(call, async move |request: ProclaimRequest, metadata, _| {
+        respond_to_unary(call, async move |request, metadata, waiting| {
             let client = ClientRequests { member, metadata };
-            let leader = request
-                .leader
-                .ok_or_else(|| session_error(MISSING_LEADER))?;
-            let lease = session_lease(&client, leader.lease).await?;
-            let written = proclaim(&client, leader.key, leader.rev, request.value, lease).await?;
-            let written = written.ok_or_else(|| session_error(NOT_LEADER))?;
-            Ok(ProclaimResponse {
-                header: written.header,
-            })
+            waiting.wait(set_value(&client, request)).await
         });
     }
 
@@ -81,16 +73,21 @@ impl Election {
 
     pub(super) fn resign(&self, call: Call) {
         let member = self.member.clone();
-        respond_to_unary(call, async move |request: ResignRequest, metadata, _| {
-            let client = ClientRequests { member, metadata };
-            let leader = request
-                .leader
-                .ok_or_else(|| session_error(MISSING_LEADER))?;
-            let response = resign(&client, leader.key, leader.rev).await?;
-            Ok(ResignResponse {
-                header: response.header,
-            })
-        });
+        respond_to_unary(
+            call,
+            async move |request: ResignRequest, metadata, waiting| {
+                let client = ClientRequests { member, metadata };
+                let leader = request
+                    .leader
+                    .ok_or_else(|| session_error(MISSING_LEADER))?;
+                let response = waiting
+                    .wait(resign(&client, leader.key, leader.rev))
+                    .await?;
+                Ok(ResignResponse {
+                    header: response.header,
+                })
+            },
+        );
     }
 
     pub(super) fn observe(&self, call: Call) {
@@ -115,25 +112,11 @@ impl Election {
         waiting: &mut WaitingCall,
     ) -> Result<CampaignResponse, GrpcStatus> {
         let queue = self.queue(&request.name, metadata);
-        let own = queue.join(request.lease, request.value.clone()).await?;
+        let own = queue
+            .join(request.lease, Some(request.value), waiting)
+            .await?;
         let won = waiting
             .wait(async {
-                if own
-                    .found
-                    .as_ref()
-                    .is_some_and(|found| found.value != request.value)
-                {
-                    let value = request.value.clone();
-                    let written = proclaim(
-                        queue.client(),
-                        own.key.clone(),
-                        own.create_revision,
-                        value,
-                        own.lease,
-                    )
-                    .await?;
-                    written.ok_or_else(|| session_error(NOT_LEADER))?;
-                }
                 match queue.turn(&own).await? {
                     Turn::Immediate | Turn::Awaited(_) => Ok(()),
                     Turn::Lost => Err(session_error(NOT_LEADER)),
@@ -210,6 +193,21 @@ impl Election {
             }
         }
     }
+}
+
+async fn set_value(
+    client: &ClientRequests,
+    request: ProclaimRequest,
+) -> Result<ProclaimResponse, GrpcStatus> {
+    let leader = request
+        .leader
+        .ok_or_else(|| session_error(MISSING_LEADER))?;
+    let lease = session_lease(client, leader.lease).await?;
+    let written = proclaim(client, leader.key, leader.rev, request.value, lease).await?;
+    let written = written.ok_or_else(|| session_error(NOT_LEADER))?;
+    Ok(ProclaimResponse {
+        header: written.header,
+    })
 }
 
 /// The client of an Observe call. It sends nothing after its request.

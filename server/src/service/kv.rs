@@ -22,6 +22,7 @@ use keystead_state::{
 
 use super::pending_reads::{PendingReads, overdue};
 use super::store_reads::StoreReads;
+use super::waiting_call::WaitingCall;
 use super::{decode, identify, range_response};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
@@ -127,9 +128,10 @@ impl Kv {
         let member = self.member.clone();
         call.unary(move |message, metadata, responder| {
             spawn_local(async move {
-                match compact(&member, message, &metadata).await {
-                    Ok(response) => responder.respond(response),
-                    Err(status) => responder.refuse(&status),
+                let mut waiting = WaitingCall::new(responder, metadata.timeout);
+                match waiting.wait(compact(&member, message, &metadata)).await {
+                    Ok(response) => waiting.responder.respond(response),
+                    Err(status) => waiting.responder.refuse(&status),
                 }
             });
         });
@@ -153,7 +155,7 @@ impl Kv {
     /// Proposes a record for the caller. Permissions are checked when the record is applied. A
     /// write whose response may be large first waits for the memory, or is refused.
     fn submit(&self, (mut record, request): Write, metadata: Metadata, responder: Responder) {
-        let timeout = metadata.timeout;
+        let deadline = metadata.deadline();
         record.author = Some(history::from_address(metadata.address));
 
         identify(
@@ -164,7 +166,7 @@ impl Kv {
             move |kv, caller, responder| {
                 caller.sign(&mut record);
                 let Some(request) = request.filter(dry_run::is_needed) else {
-                    return kv.proposals.submit(record, responder, timeout);
+                    return kv.proposals.submit(record, responder, deadline);
                 };
 
                 let proposals = kv.proposals.clone();
@@ -173,7 +175,7 @@ impl Kv {
                     move |member: &LocalMember, response_budget: &mut ResponseBudget| {
                         measure_response(member, &request, &caller, response_budget)
                     },
-                    move |(), responder| proposals.submit(record, responder, timeout),
+                    move |(), responder| proposals.submit(record, responder, deadline),
                 );
             },
         );

@@ -155,7 +155,7 @@ impl Lease {
     }
 
     fn submit(&self, mut record: Record, metadata: Metadata, responder: Responder) {
-        let timeout = metadata.timeout;
+        let deadline = metadata.deadline();
         if record.kind() == RecordKind::LeaseRevoke {
             record.author = Some(keystead_state::history::from_address(metadata.address));
         }
@@ -169,7 +169,7 @@ impl Lease {
                     return responder.refuse(&refusal.into());
                 }
                 caller.sign(&mut record);
-                lease.proposals.submit(record, responder, timeout);
+                lease.proposals.submit(record, responder, deadline);
             },
         );
     }

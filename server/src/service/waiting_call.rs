@@ -1,7 +1,7 @@
 //! Calls that may block for a long time, such as those of Lock and Election. A call is cancelled if
 //! its client disconnects or its deadline passes.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::time::Duration;
 
 use prost::Message;
@@ -37,20 +37,26 @@ impl WaitingCall {
         work: impl Future<Output = Result<T, GrpcStatus>>,
     ) -> Result<T, GrpcStatus> {
         let deadline = self.deadline;
-        let passed = async {
-            match deadline {
-                Some(deadline) => tokio::time::sleep_until(deadline).await,
-                None => std::future::pending().await,
-            }
-        };
         // Check first whether the client is gone, so that it does not get a lock that it cannot
         // use.
         tokio::select! {
             biased;
             _ = poll_fn(|cx| self.responder.poll_closed(cx)) => Err(GrpcStatus::cancelled()),
             result = work => result,
-            () = passed => Err(GrpcStatus::deadline_exceeded()),
+            () = passed(deadline) => Err(GrpcStatus::deadline_exceeded()),
         }
+    }
+
+    /// Returns when the client stops waiting.
+    pub(super) async fn abandoned(&mut self) {
+        let _reason = self.wait(pending::<Result<(), _>>()).await;
+    }
+}
+
+async fn passed(deadline: Option<tokio::time::Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => pending().await,
     }
 }
 

@@ -73,6 +73,11 @@ declare! {
     ForwardLost,
     /// After an election, a follower forwards writes again whose effects it has got in a snapshot.
     ForwardAfterSnapshot,
+    /// A member proposes or forwards a write whose caller has left.
+    ProposeAbandoned,
+    /// When a forwarded message returns to the queue, a write that still waits gets the record of
+    /// one that has timed out.
+    RequeueOtherRecord,
     /// A connection between members is closed if one message takes long, although its bytes are
     /// arriving.
     TimeWholeMessages,

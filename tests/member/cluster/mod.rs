@@ -1,6 +1,7 @@
 //! Clusters as operators use them: started with flags, controlled with etcdctl, changed while they
 //! run, and without their leader.
 
+mod abandoned;
 mod catch_up;
 mod distance;
 mod forwarded_changes;

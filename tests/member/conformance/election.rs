@@ -33,7 +33,10 @@ async fn candidates_lead_in_the_order_of_their_campaigns() {
             .expect("no other candidate")
             .leader;
         s.call(leader()).await.ok();
-        s.call(campaign(0xa, "one again")).await.ok();
+        // etcd's header has the revision before the new value, and Keystead's that of the value.
+        let again = campaign(0xa, "one again").send(s.channel()).await;
+        s.note(format!("{:?}", again.expect("it still leads").leader));
+        s.call(leader()).await.ok();
         s.call(ProclaimRequest {
             leader: first.clone(),
             value: "new".into(),

@@ -19,7 +19,6 @@ async fn a_lock_key_is_named_after_its_lease_and_the_next_waiter_gets_the_lock()
         s.call(grant(0x1f, 600)).await.ok();
         s.call(grant(0x2f, 600)).await.ok();
         let first = s.call(lock("l", 0x1f)).await.expect("the lock is free");
-        s.call(lock("l", 0x1f)).await.ok();
         s.call(range("l", FROM_KEY)).await.ok();
         let waiting = tokio::spawn(lock("l", 0x2f).send(s.channel()));
         let queued = async {
@@ -48,6 +47,23 @@ async fn a_lock_key_is_named_after_its_lease_and_the_next_waiter_gets_the_lock()
         .ok();
         s.call(UnlockRequest { key: second.key }).await.ok();
         s.call(range("l", FROM_KEY)).await.ok();
+    })
+    .await;
+}
+
+/// Keystead writes the key again, so the revisions differ.
+#[tokio::test]
+async fn locking_twice_with_one_lease_is_one_acquisition() {
+    on_both(async |s| {
+        s.call(grant(0x1f, 600)).await.ok();
+        s.call(lock("l", 0x1f)).await.ok();
+        let again = lock("l", 0x1f).send(s.channel()).await.expect("it holds");
+        let held = range("l/", "l0").send(s.channel()).await.expect("a read");
+        let held = held
+            .kvs
+            .iter()
+            .map(|it| (&it.key, &it.value, it.lease, it.create_revision));
+        s.note(format!("{:?} of {:?}", again.key, Vec::from_iter(held)));
     })
     .await;
 }

@@ -5,6 +5,7 @@
 //! Each proposal has its own time limit, so older ones can time out while newer ones keep waiting.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use keystead_state::{Outcome, Refusal};
@@ -60,6 +61,15 @@ impl Replies {
     /// Whether all waiters got a response.
     pub(crate) fn are_delivered(&self) -> bool {
         self.0.lock().iter().all(|part| part.waiters.is_none())
+    }
+
+    /// Whether the caller of every record still waits.
+    pub(crate) fn are_all_awaited(&self) -> bool {
+        let is_awaited = |it: &Waiters| !it.tokens.iter().any(|token| it.sink.is_abandoned(*token));
+        let parts = self.0.lock();
+        parts
+            .iter()
+            .all(|part| part.waiters.as_ref().is_some_and(is_awaited))
     }
 
     /// Responds to each record with its outcome, in one call per sink.
@@ -121,25 +131,59 @@ impl Drop for Replies {
 }
 
 /// The sink of a caller that awaits a single proposal.
-pub(crate) struct OneReply(Mutex<Option<oneshot::Sender<Outcome>>>);
+pub(crate) struct OneReply {
+    response: Mutex<Option<oneshot::Sender<Outcome>>>,
+    is_withdrawn: AtomicBool,
+}
 
 impl OneReply {
-    /// Returns the result of the record that `propose` proposes with the sink.
+    /// Returns the result of the record that `propose` proposes with the sink. Dropping the future
+    /// abandons the record.
     pub(crate) async fn to(propose: impl FnOnce(&Arc<dyn ReplySink>)) -> Outcome {
-        let (response, responded) = oneshot::channel();
-        let sink: Arc<dyn ReplySink> = Arc::new(Self(Mutex::new(Some(response))));
-        propose(&sink);
-        drop(sink);
-        responded.await.unwrap_or(Err(Refusal::Stopped))
+        Self::until(propose, std::future::pending()).await
+    }
+
+    /// Like [`to`](Self::to), but abandons the record when `withdrawn` completes, and still returns
+    /// its result.
+    pub(crate) async fn until(
+        propose: impl FnOnce(&Arc<dyn ReplySink>),
+        withdrawn: impl Future<Output = ()>,
+    ) -> Outcome {
+        let (response, mut responded) = oneshot::channel();
+        let reply = Arc::new(Self {
+            response: Mutex::new(Some(response)),
+            is_withdrawn: AtomicBool::new(false),
+        });
+        // Only consensus keeps the sink, so that the wait ends if consensus drops it.
+        let proposed = Arc::downgrade(&reply);
+        propose(&(reply as Arc<dyn ReplySink>));
+
+        let outcome = tokio::select! {
+            biased;
+            outcome = &mut responded => outcome,
+            () = withdrawn => {
+                if let Some(reply) = proposed.upgrade() {
+                    reply.is_withdrawn.store(true, Ordering::Relaxed);
+                }
+                responded.await
+            }
+        };
+        outcome.unwrap_or(Err(Refusal::Stopped))
     }
 }
 
 impl ReplySink for OneReply {
     fn deliver(&self, replies: Vec<(u64, Outcome)>) {
-        let response = self.0.lock().take();
+        let response = self.response.lock().take();
         if let (Some(response), Some((_, outcome))) = (response, replies.into_iter().next()) {
             // The caller may have stopped waiting.
             response.send(outcome).ok();
         }
+    }
+
+    fn is_abandoned(&self, _token: u64) -> bool {
+        let response = self.response.lock();
+        self.is_withdrawn.load(Ordering::Relaxed)
+            || response.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 }

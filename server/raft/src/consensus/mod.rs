@@ -124,9 +124,20 @@ impl Consensus {
         OneReply::to(|sink| self.propose_in_term(sink, vec![(0, record)], term)).await
     }
 
-    /// Proposes one record and returns its result.
+    /// Proposes one record and returns its result. Dropping the future
+    /// [abandons](ReplySink::is_abandoned) the record.
     pub async fn propose_one(&self, record: Record) -> Outcome {
         OneReply::to(|sink| self.propose(sink, vec![(0, record)])).await
+    }
+
+    /// Like [`propose_one`](Self::propose_one), for a caller that must learn the result even if it
+    /// no longer wants the write. The record is abandoned when `withdrawn` completes.
+    pub async fn propose_one_until(
+        &self,
+        record: Record,
+        withdrawn: impl Future<Output = ()>,
+    ) -> Outcome {
+        OneReply::until(|sink| self.propose(sink, vec![(0, record)]), withdrawn).await
     }
 
     /// Returns `Some` if a linearizable read may use the applied state at once. Otherwise await

@@ -2,6 +2,8 @@
 //!
 //! A full queue refuses nothing. It reports that, and the server then reads no further writes from
 //! its clients. Another member forwards only a few megabytes at a time.
+//!
+//! A request whose caller has left is never taken out, whether for its first attempt or a later one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -249,7 +251,7 @@ impl ProposalQueue {
     }
 
     /// Takes the next entry's batches for which `meant` returns true for their term. Refuses the
-    /// others.
+    /// others, and the abandoned requests.
     fn take_batches(
         &self,
         least: Priority,
@@ -263,6 +265,12 @@ impl ProposalQueue {
             for batch in taken.extract_if(.., |batch| !meant(batch.term)) {
                 batch.into_waiters().refuse(&Refusal::NoLeader);
             }
+            taken.retain_mut(|batch| {
+                if let Some(abandoned) = batch.take_abandoned() {
+                    abandoned.into_waiters().refuse(&Refusal::Timeout);
+                }
+                !batch.requests.is_empty()
+            });
             if !taken.is_empty() {
                 return Some(taken);
             }
@@ -358,7 +366,7 @@ impl Queued {
     fn overtake(&mut self, least: Priority) -> Vec<Batch> {
         let mut urgent = VecDeque::new();
         self.batches.retain_mut(|batch| {
-            urgent.extend(batch.take_if(&|record| Priority::of(record) >= least));
+            urgent.extend(batch.take_if(&|_, record| Priority::of(record) >= least));
             !batch.requests.is_empty()
         });
         let taken = first_entry(&mut urgent);
@@ -458,12 +466,19 @@ impl Batch {
     /// block.
     fn take_blocked(&mut self, block: Option<Block>) -> Option<(Self, Refusal)> {
         let block = block.filter(|_| self.forwarded.is_none())?;
-        Some((self.take_if(&|it| block.covers(it))?, block.refusal()))
+        Some((self.take_if(&|_, it| block.covers(it))?, block.refusal()))
     }
 
-    /// Splits off the requests that pass `test`. A forwarded batch is taken whole or not at all.
-    fn take_if(&mut self, test: &dyn Fn(&Record) -> bool) -> Option<Self> {
-        let passes = |(_, record): &(u64, Record)| test(record);
+    /// Splits off the requests whose callers have left.
+    fn take_abandoned(&mut self) -> Option<Self> {
+        let sink = self.sink.clone();
+        self.take_if(&|token, _| sink.is_abandoned(token) && !failpoint!(ProposeAbandoned))
+    }
+
+    /// Splits off the requests whose token and record pass `test`. A forwarded batch is taken whole
+    /// or not at all.
+    fn take_if(&mut self, test: &dyn Fn(u64, &Record) -> bool) -> Option<Self> {
+        let passes = |(token, record): &(u64, Record)| test(*token, record);
         let can_take = match self.forwarded {
             Some(_) => self.requests.iter().all(passes),
             None => self.requests.iter().any(passes),

@@ -68,6 +68,11 @@ pub struct Metadata {
 }
 
 impl Metadata {
+    /// When the client stops waiting. Call it before the request waits for anything.
+    pub(crate) fn deadline(&self) -> Option<tokio::time::Instant> {
+        self.timeout.map(|it| tokio::time::Instant::now() + it)
+    }
+
     /// Notes that a healthier member could serve the client, whose connection may then get GOAWAY.
     pub(crate) fn note_stranded(&self) {
         if let Some(departure) = &self.departure {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseRevokeResponse, RangeRequest, RangeResponse,
 };
+use keystead_proto::mvccpb::KeyValue;
 use keystead_proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 
 use super::calls::{Call, Client, Ended, with_member};
@@ -33,21 +34,30 @@ pub(super) async fn waiting(client: &Client, lease: i64) -> Call {
     waiting_in(LOCK, client, lease).await
 }
 
-async fn waiting_in(method: &str, client: &Client, lease: i64) -> Call {
-    let before = queue_length(client).await;
+async fn call_in(method: &str, client: &Client, lease: i64) -> Call {
     let mut call = client.open(method).await;
     call.send_message(&LockRequest {
         name: "door".into(),
         lease,
     });
     call.half_close();
+    call
+}
+
+async fn waiting_in(method: &str, client: &Client, lease: i64) -> Call {
+    let before = queue_length(client).await;
+    let call = call_in(method, client, lease).await;
     while queue_length(client).await == before {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     call
 }
 
-async fn queue_length(client: &Client) -> i64 {
+async fn queue_length(client: &Client) -> usize {
+    entries(client).await.len()
+}
+
+async fn entries(client: &Client) -> Vec<KeyValue> {
     let request = RangeRequest {
         key: "door/".into(),
         range_end: "door0".into(),
@@ -57,7 +67,7 @@ async fn queue_length(client: &Client) -> i64 {
         .unary("/etcdserverpb.KV/Range", &request)
         .await
         .expect("a range");
-    response.count
+    response.kvs
 }
 
 #[test]
@@ -108,6 +118,29 @@ fn a_client_that_cancels_leaves_the_queue() {
             println!("{method}");
             let lease = client.grant(3600).await;
             waiting_in(method, &client, lease).await.cancel();
+            while queue_length(&client).await > 1 {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_repeated_call_keeps_the_place_of_its_lease_and_leaves_the_queue_when_it_is_cancelled() {
+    with_member(async |client| {
+        let holder = client.grant(3600).await;
+        lock(&client, holder).await.expect("the lock is free");
+        for (method, _) in WAITING_METHODS {
+            let lease = client.grant(3600).await;
+            let first = waiting_in(method, &client, lease).await;
+            let repeated = call_in(method, &client, lease).await;
+            while entries(&client).await.iter().all(|it| it.version == 1) {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            assert_eq!(queue_length(&client).await, 2);
+
+            first.cancel();
+            repeated.cancel();
             while queue_length(&client).await > 1 {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }

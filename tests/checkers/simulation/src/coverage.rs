@@ -31,6 +31,8 @@ coverage! {
     writes,
     /// Writes that a follower acknowledged.
     writes_through_followers,
+    /// Writes whose callers stopped waiting.
+    writes_abandoned,
     /// Completed linearizable reads.
     reads,
     leases_granted,

@@ -8,13 +8,15 @@ use keystead_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutReq
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::Consensus;
 use keystead_state::{Reader, Refusal, Reply};
+use tokio::time::error::Elapsed;
+use tokio::time::timeout;
 
 use crate::world::World;
 
 /// The number of recent revisions that a compaction keeps.
 const KEPT_REVISIONS: i64 = 40;
 
-/// Writes with random pauses until the load stops.
+/// Writes with random pauses until the load stops. Some of the writes are abandoned if they take long.
 pub async fn write(world: World, at: usize, nth: u64, consensus: Consensus) {
     let (plan, starts) = {
         let facts = world.lock();
@@ -22,6 +24,7 @@ pub async fn write(world: World, at: usize, nth: u64, consensus: Consensus) {
     };
     let mut random =
         fastrand::Rng::with_seed(plan.seed ^ ((at as u64) << 40) ^ (nth << 32) ^ starts);
+    let mut impatience = fastrand::Rng::with_seed(!random.get_seed());
     loop {
         tokio::time::sleep(Duration::from_millis(random.u64(1..=plan.pause_ms))).await;
         if world.lock().load_stopped {
@@ -31,6 +34,16 @@ pub async fn write(world: World, at: usize, nth: u64, consensus: Consensus) {
             let revision = world.lock().acked_revision - KEPT_REVISIONS;
             // The compaction may fail, because another client may have compacted further.
             drop(consensus.propose_one(compaction(revision)).await);
+        }
+        if impatience.u8(..8) == 0 {
+            write_and_leave(
+                &world,
+                at,
+                &consensus,
+                impatience.u64(1..=plan.election_ms()),
+            )
+            .await;
+            continue;
         }
         let key = format!("k{}", random.u8(..12));
         let bytes = random.usize(10..=plan.value_bytes);
@@ -47,6 +60,16 @@ pub async fn write_once(
     bytes: usize,
 ) -> bool {
     write_leased(world, at, consensus, key, (bytes, 0)).await
+}
+
+/// Writes once, and stops waiting for the response after `patience_ms`.
+pub async fn write_and_leave(world: &World, at: usize, consensus: &Consensus, patience_ms: u64) {
+    // The write takes its number before it first waits.
+    let number = world.lock().numbers + 1;
+    let write = write_once(world, at, consensus, b"impatient", 10);
+    if let Err(Elapsed { .. }) = timeout(Duration::from_millis(patience_ms), write).await {
+        world.lock().record_abandoned(at, number);
+    }
 }
 
 /// Writes a key with a lease. Returns whether the write was acknowledged.

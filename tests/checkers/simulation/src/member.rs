@@ -146,6 +146,10 @@ async fn run_command(
             load::write_once(&world, at, &consensus, b"large", *bytes).await;
             Ok(())
         }
+        Command::PutAndLeave(patience_ms) => {
+            load::write_and_leave(&world, at, &consensus, *patience_ms).await;
+            Ok(())
+        }
         Command::RenewLease(id) => {
             // A change of the leader may fail a grant with an unknown outcome, so the next attempt
             // needs another id.
@@ -193,7 +197,10 @@ async fn run_command(
             }
             Command::Defragment => facts.coverage.defragmentations += 1,
             Command::Read => facts.hosts[at].reads_done += 1,
-            Command::Put(_) | Command::HoldLease(_) | Command::AbandonLease(_) => {}
+            Command::Put(_)
+            | Command::PutAndLeave(_)
+            | Command::HoldLease(_)
+            | Command::AbandonLease(_) => {}
             Command::Stop => {
                 facts.coverage.clean_stops += 1;
                 facts.hosts[at].stopped = true;

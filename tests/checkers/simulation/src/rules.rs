@@ -16,6 +16,7 @@
 //! | a linearizable read sees all writes that were acknowledged before it | `load::read` |
 //! | every acknowledged write is in the history at its revision | [`Facts::check_acked`] |
 //! | each write is applied once | `Facts::check_once` |
+//! | a write whose caller has left reaches no later leader | `Facts::check_not_abandoned` |
 //! | a failed write is applied only if its error leaves the outcome open | [`Facts::check_acked`] |
 //! | no lease ends early, and none is renewed after its end | [`leases`](crate::leases) |
 //! | no member stops without a fault, and no task panics | `run::restart_halted`, `run::step` |
@@ -50,6 +51,8 @@ pub struct History {
     writes: BTreeMap<u64, i64>,
     /// The numbers of the writes whose errors say that they were not applied.
     pub refused: Vec<u64>,
+    /// The writes whose callers have left, by number, with the term of their member at that time.
+    abandoned: BTreeMap<u64, u64>,
     /// The member that led each term.
     pub leaders: BTreeMap<u64, u64>,
     /// The largest size that any store has had.
@@ -143,7 +146,10 @@ impl Facts {
             None => {
                 self.history.entries.insert(index, Entry { term, digest });
                 for row in applied.sealed.rows.iter() {
-                    self.check_once(row);
+                    if let Some(number) = write_number(row) {
+                        self.check_once(number, row.revision.main);
+                        self.check_not_abandoned(number, term);
+                    }
                     let revision = row.revision.main;
                     self.history.rows.insert(revision, row.payload.clone());
                 }
@@ -169,17 +175,17 @@ impl Facts {
         }
     }
 
-    /// Checks that no write was applied twice. The value of a write is its unique number.
-    fn check_once(&mut self, row: &Row) {
-        if row.tombstone {
-            return;
+    /// Checks that a write in an entry of `term` still had its caller when that term began.
+    fn check_not_abandoned(&mut self, number: u64, term: u64) {
+        if let Some(left_in) = self.history.abandoned.get(&number).filter(|it| **it < term) {
+            self.violated(format!(
+                "write {number} was proposed in term {term}, although its caller had left in term {left_in}"
+            ));
         }
-        let value = KeyValue::decode(row.payload.clone()).unwrap_or_default();
-        let number = std::str::from_utf8(&value.value)
-            .ok()
-            .and_then(|digits| digits.parse().ok());
-        let Some(number) = number else { return };
-        let revision = row.revision.main;
+    }
+
+    /// Checks that no write was applied twice.
+    fn check_once(&mut self, number: u64, revision: i64) {
         if let Some(before) = self.history.writes.insert(number, revision) {
             self.violated(format!(
                 "write {number} was applied at revision {before} and again at {revision}"
@@ -288,6 +294,14 @@ impl Facts {
         });
     }
 
+    /// Records that the caller of a write has stopped waiting.
+    pub fn record_abandoned(&mut self, at: usize, number: u64) {
+        self.note(|| format!("the caller of write {number} leaves m{at}"));
+        let term = self.member(at).map_or(u64::MAX, |it| it.0.status().term);
+        self.history.abandoned.insert(number, term);
+        self.coverage.writes_abandoned += 1;
+    }
+
     /// Checks that a member's term and committed index do not decrease. For a leader that has
     /// applied all entries of earlier terms, also checks that the voters in force differ from the
     /// applied ones by at most one change.
@@ -391,6 +405,13 @@ impl Facts {
         }
         wrong.into_iter().for_each(|what| self.violated(what));
     }
+}
+
+/// The value of a write is its unique number.
+fn write_number(row: &Row) -> Option<u64> {
+    let written = KeyValue::decode(row.payload.clone()).ok();
+    let value = written.filter(|_| !row.tombstone)?.value;
+    std::str::from_utf8(&value).ok()?.parse().ok()
 }
 
 fn voters(members: &[Member]) -> BTreeSet<u64> {

@@ -98,6 +98,8 @@ pub enum Command {
     Write,
     /// Write a value of this size once, whether it gets a response or not.
     Put(usize),
+    /// Write a small value once, and stop waiting for the response after so many milliseconds.
+    PutAndLeave(u64),
     /// Grant the lease with this id, and renew it once. Completes like `Write` if both succeed.
     RenewLease(i64),
     /// Append this many bytes to the log without growing the store. Completes like `Write`.

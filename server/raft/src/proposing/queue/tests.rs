@@ -253,3 +253,36 @@ fn a_block_refuses_waiting_and_new_records_of_its_kinds_until_it_ends() {
         assert_eq!(queue.depth().0.depth, 15 - 2 * refused);
     }
 }
+
+/// The callers of odd tokens have left.
+#[derive(Default)]
+struct ImpatientSink(RecordingSink);
+
+impl ReplySink for ImpatientSink {
+    fn deliver(&self, replies: Vec<(u64, Outcome)>) {
+        self.0.deliver(replies);
+    }
+
+    fn is_abandoned(&self, token: u64) -> bool {
+        token % 2 == 1
+    }
+}
+
+#[test]
+fn an_abandoned_request_is_refused_instead_of_proposed_or_forwarded() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let replies = Arc::new(ImpatientSink::default());
+    let sink: Arc<dyn ReplySink> = replies.clone();
+    let push = |tokens: &[u64]| {
+        let requests = tokens.iter().map(|token| (*token, record(*token as usize)));
+        queue.push(&sink, requests.collect());
+    };
+
+    push(&[1, 2, 3, 4]);
+    assert_eq!(sizes(&queue), Some(vec![2, 4]));
+    push(&[5]);
+    assert!(queue.take_forward(Priority::Bulk).is_none());
+    assert!(queue.is_empty());
+    let refused = [1, 3, 5].map(|token| (token, Err(Refusal::Timeout)));
+    assert_eq!(*replies.0.0.lock(), refused);
+}
