@@ -191,6 +191,7 @@ fn with_store<T>(
         // The member's quota is in its flags, so the size of the store stands in for it.
         map_bytes: Options::map_for_quota(Some(size_bytes(&store))),
         damage_marker: Some(Marker::Damaged.path(dir)),
+        crash_marker: Some(Marker::Suspect.path(dir)),
         ..Options::default()
     };
     work(Store::open(&store, &options)?)

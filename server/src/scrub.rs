@@ -2,14 +2,17 @@
 //! data. The store reports what it finds, as after any read.
 //!
 //! Members take turns without any message: the wall clock is divided into intervals, and each
-//! interval into one turn for each member.
+//! interval into one turn for each member. A member whose store is suspect, or whose scrub is overdue,
+//! does not wait for its turn.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use keystead_mvcc::{ReadError, StorageError};
 use keystead_raft::Condition;
-use keystead_storage::data_dir::scrub_time;
+use keystead_storage::data_dir::{Marker, scrub_time};
 use tokio::time::sleep;
 
 use crate::member::local_member::LocalMember;
@@ -18,32 +21,58 @@ use crate::threads::low_priority::spawn_low_priority;
 /// How often in an interval the member checks whether it is its turn. The first check comes that
 /// long after the start, when the member has caught up.
 const CHECKS: u32 = 100;
-/// The pause before each step of up to a megabyte, so a scrub reads at most 50 MB per second.
+/// A scrub pauses after each megabyte, so it reads at most 50 MB per second.
 const PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_AFTER_BYTES: usize = 1 << 20;
+/// The pause before a step that has failed is repeated.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A read error is damage once it has lasted for an interval, but at least for the first of these
+/// times and at most for the second. The failover of a storage network can take minutes.
+const LASTING_ERROR: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
+/// A scrub is overdue after two intervals and this time, which a pass of a large store may take.
+const OVERDUE_SLACK: Duration = Duration::from_secs(60 * 60);
 
-/// Scrubs the store in each of this member's turns, for ever.
+/// Scrubs the store whenever that is due, for ever.
 pub(crate) async fn run(member: Arc<LocalMember>) {
     let scrubbed_at_secs = &member.metrics.scrubbed_at_secs;
     match scrub_time::read(&member.config.data_dir) {
         Ok(secs) => scrubbed_at_secs.set(secs),
         Err(error) => tracing::warn!(%error, "could not read the time of the last scrub"),
     }
+    if member.consensus.is_suspect() && !member.consensus.has_proven_damage() {
+        tracing::warn!("a read of the store has crashed the last process; verifying the store");
+        scrub_in_background(&member).await;
+    }
     let Some(interval) = member.config.scrub_interval else {
         return;
     };
 
-    let mut last = Duration::from_secs(scrubbed_at_secs.get());
+    let (started, mut last) = (now(), Duration::from_secs(scrubbed_at_secs.get()));
+    let is_overdue = || {
+        let since = match scrubbed_at_secs.get() {
+            0 => started,
+            secs => Duration::from_secs(secs),
+        };
+        let is_overdue = is_overdue(now(), since, interval);
+        member.metrics.is_scrub_overdue.set(is_overdue.into());
+        is_overdue
+    };
+    let mut is_due = is_overdue();
     loop {
-        sleep(interval / CHECKS).await;
         // Another read would add nothing, and could crash the process again.
-        let is_damaged = member.consensus.condition() == Condition::Damaged;
-        if !is_damaged && turns(&member, interval).is_due(now(), last) {
-            let member = member.clone();
-            // The runtime drops the task only when the member stops.
-            spawn_low_priority(move || scrub(&member)).await.ok();
+        if is_due && member.consensus.condition() != Condition::Damaged {
+            scrub_in_background(&member).await;
             last = now();
         }
+        sleep(interval / CHECKS).await;
+        is_due = is_overdue()
+            || member.consensus.is_suspect()
+            || turns(&member, interval).is_due(now(), last);
     }
+}
+
+fn is_overdue(now: Duration, since: Duration, interval: Duration) -> bool {
+    now.saturating_sub(since) > interval.saturating_mul(2).saturating_add(OVERDUE_SLACK)
 }
 
 fn turns(member: &LocalMember, interval: Duration) -> Turns {
@@ -55,25 +84,73 @@ fn turns(member: &LocalMember, interval: Duration) -> Turns {
     }
 }
 
-/// Blocks until the scrub has ended or the member stops.
-fn scrub(member: &LocalMember) {
-    let began = Instant::now();
-    let goes_on = || {
-        thread::sleep(PAUSE);
-        !*member.stopping.borrow() && member.stopping.has_changed().is_ok()
-    };
-    match member.reader.store().scrub(goes_on) {
-        Ok(true) => {
-            tracing::info!(took = ?began.elapsed(), "the scrub has verified the store");
-            let time_secs = now().as_secs();
-            if let Err(error) = scrub_time::write(&member.config.data_dir, time_secs) {
-                tracing::warn!(%error, "could not record the time of the scrub");
-            }
-            member.metrics.scrubbed_at_secs.set(time_secs);
+async fn scrub_in_background(member: &Arc<LocalMember>) {
+    let member = member.clone();
+    let task = spawn_low_priority(move || {
+        let began = Instant::now();
+        match scrub(&member) {
+            Ok(true) => record_success(&member, began.elapsed()),
+            Ok(false) => {}
+            Err(error) => tracing::error!(%error, "the scrub has failed"),
         }
-        Ok(false) => {}
-        Err(error) => tracing::error!(%error, "the scrub has failed"),
+    });
+    // The runtime drops the task only when the member stops.
+    task.await.ok();
+}
+
+/// Blocks until the store is verified. Returns false if the member stops first.
+///
+/// # Errors
+/// The store is damaged. After any other error, the step is repeated.
+fn scrub(member: &LocalMember) -> Result<bool, ReadError> {
+    let is_stopping = || *member.stopping.borrow() || member.stopping.has_changed().is_err();
+    let unpaused_bytes = Cell::new(0);
+    let pace = |bytes: usize| {
+        unpaused_bytes.set(unpaused_bytes.get() + bytes);
+        while unpaused_bytes.get() >= PAUSE_AFTER_BYTES && !is_stopping() {
+            unpaused_bytes.set(unpaused_bytes.get() - PAUSE_AFTER_BYTES);
+            thread::sleep(PAUSE);
+        }
+    };
+    let interval = member.config.scrub_interval.unwrap_or(Duration::MAX);
+    let patience = interval.clamp(LASTING_ERROR.0, LASTING_ERROR.1);
+
+    let mut scrub = member.reader.store().begin_scrub();
+    let mut failing_since: Option<Instant> = None;
+    while !is_stopping() {
+        let step = scrub.step(&pace);
+        member.metrics.is_scrub_failing.set(step.is_err().into());
+        let has_lasted = failing_since.is_some_and(|it| it.elapsed() >= patience);
+        match step {
+            Ok(true) => failing_since = None,
+            Ok(false) => return Ok(true),
+            Err(ReadError::Storage(error @ StorageError::Unreadable(_))) if has_lasted => {
+                scrub.give_up(&error);
+                return Err(error.into());
+            }
+            Err(ReadError::Storage(error)) if !error.is_damage() => {
+                if failing_since.is_none() {
+                    tracing::warn!(%error, "the scrub cannot read the store, and keeps trying");
+                    failing_since = Some(Instant::now());
+                }
+                thread::sleep(RETRY_PAUSE);
+            }
+            Err(damage) => return Err(damage),
+        }
     }
+    Ok(false)
+}
+
+fn record_success(member: &LocalMember, took: Duration) {
+    tracing::info!(?took, "the scrub has verified the store");
+    let (data_dir, time_secs) = (&member.config.data_dir, now().as_secs());
+    let recorded = scrub_time::write(data_dir, time_secs);
+    if let Err(error) = recorded.and(Marker::Suspect.clear(data_dir)) {
+        tracing::warn!(%error, "could not record the scrub");
+    }
+    member.metrics.scrubbed_at_secs.set(time_secs);
+    member.metrics.is_scrub_overdue.set(0);
+    member.consensus.clear_suspicion();
 }
 
 fn now() -> Duration {

@@ -42,6 +42,7 @@ pub use options::Options;
 pub use query::{HashKv, Page, Query, ReadError, Sizes};
 pub use reading::read::Read;
 pub use reading::scan::Scan;
+pub use reading::scrub::Scrub;
 pub use reading::store::{Store, View};
 pub use reading::version_sizes::VersionSize;
 pub use remedy::REMEDY;

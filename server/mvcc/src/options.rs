@@ -39,9 +39,12 @@ pub struct Options {
     /// A cap on the chunks that have no option of their own, whether they count keys, rows or
     /// bytes. Tests lower it, so that a few keys cross every boundary. It must not be 0.
     pub chunk_size_max: usize,
-    /// The empty file that the store creates when damage is about to end the process: after a crash
-    /// in LMDB, or before it returns [`FlushError::Storage`](crate::FlushError).
+    /// The empty file that the store creates when damage is about to end the process, before it
+    /// returns [`FlushError::Storage`](crate::FlushError).
     pub damage_marker: Option<PathBuf>,
+    /// The empty file that a crash in LMDB leaves. Its cause may be damage, or a read error that
+    /// passes.
+    pub crash_marker: Option<PathBuf>,
 }
 
 const GIB: u64 = 1 << 30;
@@ -61,6 +64,7 @@ impl Default for Options {
             checkpoint_step_bytes: 4 << 20,
             chunk_size_max: usize::MAX,
             damage_marker: None,
+            crash_marker: None,
         }
     }
 }

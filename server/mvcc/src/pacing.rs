@@ -22,7 +22,7 @@ const TRUNCATE_STEP_BYTES: u64 = 8 << 20;
 const TRUNCATE_CALL_BYTES: u64 = 64 * TRUNCATE_STEP_BYTES;
 
 /// Reading this much of a row takes about as long as finding a row.
-const ROW_COST_BYTES: usize = 512;
+pub(crate) const ROW_COST_BYTES: usize = 512;
 
 /// How many small rows take as long to read as this one. Steps that count rows use it, because
 /// flushes wait for them.

@@ -18,6 +18,9 @@ pub enum StorageError {
     /// disk.
     #[error("the store's files: {0}")]
     Io(io::Error),
+    /// The disk has failed a read of a scrub. That is damage only if it lasts.
+    #[error("the disk cannot read the store: {0}")]
+    Unreadable(io::Error),
     /// The process may not map the store's file. The field is the size of the map in bytes.
     #[error(
         "no address space is left to map {0} bytes for the store; a copy needs as much again. Raise the limit \
@@ -64,7 +67,11 @@ impl StorageError {
             | Self::Missing(_)
             | Self::Mismatch(_)
             | Self::DamagedTable { .. } => true,
-            Self::Full | Self::Io(_) | Self::AddressSpace(_) | Self::Lmdb(_) => false,
+            Self::Full
+            | Self::Io(_)
+            | Self::Unreadable(_)
+            | Self::AddressSpace(_)
+            | Self::Lmdb(_) => false,
         }
     }
 }

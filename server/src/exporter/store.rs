@@ -69,6 +69,16 @@ fn contents(member: &LocalMember, families: &mut Families) {
             member.metrics.scrubbed_at_secs.get() as f64,
         ),
         (
+            "keystead_scrub_failing",
+            "1 if the scrub cannot read the store, or has found damage.",
+            member.metrics.is_scrub_failing.get() as f64,
+        ),
+        (
+            "keystead_scrub_overdue",
+            "1 if no scrub has verified the store for two intervals and an hour.",
+            member.metrics.is_scrub_overdue.get() as f64,
+        ),
+        (
             "etcd_debugging_mvcc_total_put_size_in_bytes",
             "The total size of put kv pairs seen by this member.",
             counted.operations.put_bytes.get() as f64,

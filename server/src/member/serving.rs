@@ -83,7 +83,7 @@ pub(crate) enum Verdict {
 impl State {
     #[rustfmt::skip]
     pub(crate) fn serves(self, needs: Needs) -> Verdict {
-        use Condition::{Damaged, Full};
+        use Condition::{Damaged, Full, Suspect};
         use State::{Demoted, Detached, Evicting, Held, Leaderless, Loading, Stale, Standby, Starting, Superseded, Withdrawn};
         use Verdict::{Current, Grpc, Later, No, Yes};
         let row = match self {
@@ -94,6 +94,7 @@ impl State {
             Loading { .. } | Demoted =>   [Yes, Yes,   Yes,   Yes,     Yes,   No,    No,    No,    No,    No],
             Withdrawn(_) =>               [Yes, Yes,   Yes,   Current, Yes,   Yes,   Yes,   Later, Yes,   Later],
             Evicting(Full | Damaged) =>   [Yes, Yes,   Yes,   Current, No,    No,    No,    No,    Grpc,  No],
+            Evicting(Suspect) =>          [Yes, Yes,   Yes,   Current, Yes,   No,    No,    No,    Grpc,  No],
             Evicting(_) =>                [Yes, Yes,   Yes,   Current, Yes,   Grpc,  Grpc,  No,    Grpc,  No],
             Stale(Damaged) =>             [Yes, Yes,   No,    No,      No,    No,    No,    No,    No,    No],
             // A lag may end in seconds, but a lease that has expired does not return.

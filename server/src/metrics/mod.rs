@@ -52,6 +52,10 @@ pub struct Metrics {
     pub(crate) history_fills_quota: Gauge,
     /// When a scrub has last verified the whole store, in seconds since 1970.
     pub(crate) scrubbed_at_secs: Gauge,
+    /// 1 if the scrub's last step has failed.
+    pub(crate) is_scrub_failing: Gauge,
+    /// 1 if no scrub has verified the store for two intervals.
+    pub(crate) is_scrub_overdue: Gauge,
     /// The streams of backups and standbys.
     pub(crate) changes: ChangeStreams,
 }
@@ -75,6 +79,8 @@ impl Metrics {
             shortened_pages: SharedCounter::default(),
             history_fills_quota: Gauge::default(),
             scrubbed_at_secs: Gauge::default(),
+            is_scrub_failing: Gauge::default(),
+            is_scrub_overdue: Gauge::default(),
             changes: ChangeStreams::default(),
         }
     }

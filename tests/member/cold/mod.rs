@@ -3,6 +3,7 @@
 
 mod neighbours;
 mod read_ahead;
+mod read_errors;
 
 use std::time::Duration;
 

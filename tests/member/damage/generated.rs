@@ -373,7 +373,7 @@ impl Trial {
         if ended.signal().is_none() {
             return Some("exited");
         }
-        assert!(member_dir(server).join("DAMAGED").is_file(), "{title}");
+        assert!(member_dir(server).join("SUSPECT").is_file(), "{title}");
         Some("crashed")
     }
 

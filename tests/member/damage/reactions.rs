@@ -114,7 +114,7 @@ async fn a_crash_in_lmdb_leaves_a_line_and_keeps_the_member_out_of_service() {
     assert_eq!(ended.signal(), Some(Signal::SEGV.as_raw()));
     let log = server.log();
     let last = log.lines().last().expect("a log");
-    assert!(last.starts_with("the store is damaged: "), "{log}");
+    assert!(last.starts_with("the store may be damaged: "), "{log}");
 
     server.launch();
     until_errors(&cluster, 2, |it| it.contains("withdrawn:CORRUPT")).await;
@@ -123,6 +123,42 @@ async fn a_crash_in_lmdb_leaves_a_line_and_keeps_the_member_out_of_service() {
         log.contains("out of service because its store is damaged"),
         "{log}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_that_have_crashed_on_intact_stores_verify_them_and_serve_again() {
+    let mut cluster = cluster_with_key(3, &["--scrub-interval", "0"]).await;
+    let markers = Vec::from_iter(
+        cluster
+            .members()
+            .iter()
+            .map(|it| member_dir(it).join("SUSPECT")),
+    );
+    for (member, marker) in markers.iter().enumerate() {
+        cluster.member(member).kill();
+        fs::write(marker, "").expect("a marker");
+    }
+    (0..3).for_each(|member| cluster.member(member).launch());
+
+    for (member, marker) in markers.iter().enumerate() {
+        until_errors(&cluster, member, str::is_empty).await;
+        let server = &cluster.members()[member];
+        assert!(metric(server.address(), SCRUBBED).await > 0.0);
+        assert!(!marker.exists());
+        let write = async || put("later", "").send(server.channel()).await.ok();
+        eventually("a write", write).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overdue_scrub_does_not_wait_for_its_turn() {
+    let mut cluster = cluster_with_key(1, &[]).await;
+    let server = cluster.member(0);
+    server.kill();
+    fs::write(member_dir(server).join("SCRUBBED"), "1\n").expect("a time");
+    server.restart().await;
+    let has_passed = async || (metric(server.address(), SCRUBBED).await > 1.0).then_some(());
+    eventually("a scrub", has_passed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -264,6 +300,7 @@ async fn recover_refuses_a_damaged_member_unless_the_operator_insists() {
             "{recovered}"
         );
     }
+    fs::write(site.path("m3/data/member/SUSPECT"), "").expect("a marker");
     let recovered = site.run("recover --config-file cluster/m3/keystead.yaml --yes");
     assert!(!recovered.contains("damaged"), "{recovered}");
 }

@@ -91,7 +91,7 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
         };
         // LMDB does not verify the pages that it reads, so a member may crash on a damaged one.
         if ended.signal().is_some() && is_store {
-            assert!(damaged.join("member/DAMAGED").is_file(), "{what}: {ended}");
+            assert!(damaged.join("member/SUSPECT").is_file(), "{what}: {ended}");
             crashes += 1;
             continue;
         }

@@ -22,6 +22,10 @@ pub(crate) fn withdrawal(Member { name, status, .. }: &Member) -> Option<Finding
             "its store is damaged",
             format!("{REPLACE} The others serve meanwhile."),
         ),
+        "SUSPECT" => (
+            "it is verifying its store after a crash",
+            "It returns by itself if the store is intact; the others serve meanwhile.".to_owned(),
+        ),
         _ => (
             "it cannot keep up with the cluster",
             "It returns by itself when it has caught up; the others serve meanwhile.".to_owned(),
@@ -50,10 +54,35 @@ pub(crate) fn in_service(Member { name, status, .. }: &Member) -> Option<Finding
             Finding::new(Bad, format!("The disk of {name} is full.")).advise(free_space(status))
         }
         "damaged" => Finding::new(Bad, format!("The store of {name} is damaged.")).advise(REPLACE),
+        "suspect" => Finding::new(
+            Warning,
+            format!("{name} is verifying its store after a crash."),
+        )
+        .advise("Check its disk. The member reports it if the store is damaged."),
         "stopping" => Finding::new(Warning, format!("{name} is stopping."))
             .advise("Let it return before you stop another member."),
         _ => return None,
     })
+}
+
+/// A scrub that does not succeed, unless it has already found the member damaged.
+pub(crate) fn scrub(member: &Member) -> Option<Finding> {
+    let (name, status) = (&member.name, member.status.as_ref()?);
+    let is_set = |metric| member.metrics.as_ref().and_then(|it| it.value(metric)) == Some(1.0);
+    if status.condition.as_deref() == Some("damaged") {
+        None
+    } else if is_set("keystead_scrub_failing") {
+        let advice =
+            "Check its disk; its log has the error. A read error that lasts counts as damage.";
+        Some(
+            Finding::new(Bad, format!("The scrub of {name} cannot read its store.")).advise(advice),
+        )
+    } else if is_set("keystead_scrub_overdue") {
+        let advice = "It scrubs its store now. If this lasts, check its disk and its CPU.";
+        Some(Finding::new(Warning, format!("The scrub of {name} is overdue.")).advise(advice))
+    } else {
+        None
+    }
 }
 
 fn free_space(status: &Status) -> String {

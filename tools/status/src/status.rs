@@ -16,7 +16,8 @@ pub struct Status {
     pub alarms: Vec<Alarm>,
     /// What it cannot write: `log` or `store`.
     pub stalled_disks: Vec<String>,
-    /// If it is out of service, the cause: `NOSPACE`, `CORRUPT`, `BEHIND`, `SLOW` or `HUNG`.
+    /// If it is out of service, the cause: `NOSPACE`, `CORRUPT`, `BEHIND`, `SLOW`, `SUSPECT` or
+    /// `HUNG`.
     pub withdrawn: Option<String>,
     /// Its condition, such as `slow` or `full`. `None` if it is fit, or reports no conditions.
     pub condition: Option<String>,

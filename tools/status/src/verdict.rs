@@ -6,7 +6,7 @@ use keystead_checklist::Confirmed;
 use keystead_client::Error;
 
 use crate::cluster::{Cluster, Member, Reachability};
-use crate::conditions::{disks, in_service, withdrawal};
+use crate::conditions::{disks, in_service, scrub, withdrawal};
 use crate::finding::Finding;
 use crate::finding::Severity::{Bad, Good, Neutral, Warning};
 use crate::formatting::{distinct, duration, list, number, percent};
@@ -43,6 +43,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(certificates::revocations(cluster));
     problems.extend(alarms(cluster));
     problems.extend(cluster.members.iter().filter_map(in_service));
+    problems.extend(cluster.members.iter().filter_map(scrub));
     problems.extend(demotion(cluster));
     problems.extend(standby(cluster));
     problems.extend(down(cluster));

@@ -164,13 +164,14 @@ impl Environment {
         drop(txn);
 
         let fault = format!(
-            "the store is damaged: reading {} has crashed the process. {REMEDY}",
+            "the store may be damaged: reading {} has crashed the process. The next start verifies \
+             the store. If that start crashes too, the damage is real. {REMEDY}",
             dir.join(DATA_FILE).display()
         );
         let map = map_start..map_start + env.info().map_size;
         Ok(Self {
             _meta_pages: platform::LockedPages::new(&file, 2 * page_bytes as usize).ok(),
-            faults: MapFaults::new(map, &fault, options.damage_marker.as_deref()),
+            faults: MapFaults::new(map, &fault, options.crash_marker.as_deref()),
             damage_marker: options.damage_marker.clone(),
             has_mismatch: dir.join(MISMATCH_FILE).try_exists()?.into(),
             map_start,
@@ -219,8 +220,8 @@ impl Environment {
         self.sync().map_err(failed)
     }
 
-    /// Runs code that calls LMDB or reads what it has returned, so that a crash in it is reported as
-    /// damage.
+    /// Runs code that calls LMDB or reads what it has returned, so that a crash in it makes the
+    /// store suspect.
     pub(super) fn watch<T>(&self, access: impl FnOnce() -> T) -> T {
         self.faults.watch(access)
     }
@@ -275,7 +276,7 @@ impl Environment {
 
     /// The member raises the alarm CORRUPT when the count rises. Repeated damage is logged less and
     /// less often.
-    pub(super) fn count_damage<E: Display>(&self, error: E) -> E {
+    pub(crate) fn count_damage<E: Display>(&self, error: E) -> E {
         let count = self.damaged_reads.fetch_add(1, Ordering::Relaxed) + 1;
         if count.is_power_of_two() {
             let file = self.dir.join(DATA_FILE);

@@ -61,7 +61,7 @@ impl Tree {
 pub(super) struct Pages<'f> {
     pub file: &'f File,
     pub page_bytes: u64,
-    disk: Option<&'f DiskCopy>,
+    disk: Option<&'f DiskCopy<'f>>,
 }
 
 impl<'f> Pages<'f> {
@@ -74,7 +74,7 @@ impl<'f> Pages<'f> {
     }
 
     /// Makes each read fail unless the disk has the same bytes.
-    pub(super) fn compared_with(self, disk: &'f DiskCopy) -> Self {
+    pub(super) fn compared_with(self, disk: &'f DiskCopy<'f>) -> Self {
         let disk = Some(disk);
         Self { disk, ..self }
     }

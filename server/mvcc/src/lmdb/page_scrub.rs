@@ -1,6 +1,7 @@
 //! The scrub's pass over LMDB's pages. It finds what a walk of the rows cannot: pages that a search
 //! would not reach or a write would refuse, and pages that only the system's cache has intact.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use super::disk_copy::DiskCopy;
@@ -10,8 +11,8 @@ use super::roots::MetaPage;
 use super::snapshot::Snapshot;
 use crate::StorageError;
 
-/// A step ends after this many reads of the disk, which are a megabyte.
-const STEP_READS: usize = 16;
+/// A step ends after it has read this much from the disk.
+const STEP_BYTES: usize = 1 << 20;
 
 /// Where a pass continues.
 #[derive(Default)]
@@ -22,22 +23,39 @@ pub(crate) struct PagePosition {
 }
 
 impl PagePosition {
-    /// Checks the next pages. Returns false after the last one.
-    pub(crate) fn step(&mut self, env: &Arc<Environment>) -> Result<bool, StorageError> {
+    /// Checks the next pages, and gives `pace` the cost of each read. Returns false after the last
+    /// page.
+    pub(crate) fn step(
+        &mut self,
+        env: &Arc<Environment>,
+        pace: &dyn Fn(usize),
+    ) -> Result<bool, StorageError> {
+        let disk = DiskCopy::open(&env.dir().join(DATA_FILE), env.page_bytes as usize, pace);
+        let disk = disk.map_err(|error| env.error(error))?;
         let (_pinned, meta_page) = last_commit(env)?;
-        self.check(env, meta_page).map_err(|error| env.error(error))
+        self.check(env, &disk, meta_page)
+            .map_err(|error| match error {
+                // A disk with larger sectors than the store's pages refuses the read, but is not at fault.
+                StorageError::Io(error) if error.kind() != ErrorKind::InvalidInput => {
+                    StorageError::Unreadable(error)
+                }
+                other => env.error(other),
+            })
     }
 
-    fn check(&mut self, env: &Environment, meta_page: MetaPage) -> Result<bool, StorageError> {
-        let disk = DiskCopy::open(&env.dir().join(DATA_FILE))?;
-        let mut check = PageCheck::new(env.pages().compared_with(&disk), meta_page)?;
+    fn check(
+        &mut self,
+        env: &Environment,
+        disk: &DiskCopy<'_>,
+        meta_page: MetaPage,
+    ) -> Result<bool, StorageError> {
+        let mut check = PageCheck::new(env.pages().compared_with(disk), meta_page)?;
         let trees = [check.roots.history, check.roots.tables, check.roots.meta];
         let Some(tree) = trees.get(self.tree) else {
             return check.free_list().map(|()| false);
         };
 
-        let last_read = disk.reads() + STEP_READS;
-        match check.leaves_from(*tree, &self.key, || disk.reads() < last_read)? {
+        match check.leaves_from(*tree, &self.key, || disk.read_bytes() < STEP_BYTES)? {
             Some(key) => self.key = key,
             None => (self.tree, self.key) = (self.tree + 1, Vec::new()),
         }

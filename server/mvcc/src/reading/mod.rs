@@ -6,7 +6,7 @@ mod history;
 pub(crate) mod read;
 pub(crate) mod read_view;
 pub(crate) mod scan;
-mod scrub;
+pub(crate) mod scrub;
 pub(crate) mod store;
 pub(crate) mod version_sizes;
 mod versions;

@@ -191,7 +191,7 @@ fn spare_pages_of_a_large_value_are_damage_only_if_its_tree_does_not_count_them(
     harness.set(Table(1), b"user", Some(&vec![7; page_bytes]));
     harness.seal();
     harness.flush(0);
-    assert_eq!(named(harness.store.scrub(|| true)), Ok(true));
+    assert_eq!(named(harness.store.scrub()), Ok(()));
 
     let path = store_dir(harness.dir.path()).join("env-00000001/data.mdb");
     let content = fs::read(&path).expect("readable");
@@ -201,5 +201,5 @@ fn spare_pages_of_a_large_value_are_damage_only_if_its_tree_does_not_count_them(
     let file = fs::File::options().write(true).open(path).expect("opens");
     file.write_all_at(&[5], count_offset as u64)
         .expect("written");
-    assert_eq!(named(harness.store.scrub(|| true)), Err("storage"));
+    assert_eq!(named(harness.store.scrub()), Err("storage"));
 }

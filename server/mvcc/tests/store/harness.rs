@@ -330,7 +330,7 @@ pub fn check(store: &Store, model: &Model, kept: &[HashKv]) {
             "at revision {revision}"
         );
     }
-    assert_eq!(named(store.scrub(|| true)), Ok(true));
+    assert_eq!(named(store.scrub()), Ok(()));
     check_events(store, model);
     check_metas(store, model);
     for table in TABLES {

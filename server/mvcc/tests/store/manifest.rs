@@ -113,7 +113,7 @@ fn upgrades_and_rollbacks_raise_no_false_alarm_whatever_happens_while_rows_are_c
             } else if random.u8(..6) == 0 {
                 harness = harness.crash();
             }
-            assert_eq!(named(harness.store.scrub(|| true)), Ok(true), "{seed}");
+            assert_eq!(named(harness.store.scrub()), Ok(()), "{seed}");
             if harness.flusher.count_step().expect("a step") && round > 3 {
                 break;
             }
@@ -166,7 +166,7 @@ fn a_mismatch_is_no_proof_of_damage_and_only_a_salvage_copies_the_store() {
     let (mut harness, hide) = with_two_rows();
     harness.flusher.checkpoint().expect("written");
     hide(&environment(&harness));
-    assert_eq!(named(harness.store.scrub(|| true)), Err("storage"));
+    assert_eq!(named(harness.store.scrub()), Err("storage"));
     assert_eq!(harness.store.counters().damaged_reads, 0);
 
     // The checkpoint keeps this start from reading the rows.

@@ -180,7 +180,7 @@ fn the_store_agrees_with_the_model_after_any_program() {
         let mut harness = Harness::new(options);
         for step in &steps {
             harness = run(harness, step, &counted);
-            prop_assert_eq!(named(harness.store.scrub(|| true)), Ok(true));
+            prop_assert_eq!(named(harness.store.scrub()), Ok(()));
         }
         harness.check();
         harness.open_copy();

@@ -33,6 +33,17 @@ impl Consensus {
         self.0.member_state.faults.borrow().has_proven_damage()
     }
 
+    /// Whether a read of the store has crashed the last process, and no scrub has verified the store
+    /// since.
+    pub fn is_suspect(&self) -> bool {
+        self.0.member_state.faults.borrow().is_suspect
+    }
+
+    /// Ends the condition [`Condition::Suspect`], after a scrub has verified the store.
+    pub fn clear_suspicion(&self) {
+        self.0.member_state.report(|it| it.is_suspect = false);
+    }
+
     /// Why this member leaves its clients to a better quorum, if it does. Reads an atomic if not.
     pub fn withdrawn(&self) -> Option<Condition> {
         let is_withdrawn = self.0.member_state.is_withdrawn.load(Ordering::Relaxed);

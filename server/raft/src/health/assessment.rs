@@ -106,6 +106,7 @@ impl Assessment {
             (faults.is_full, Condition::Full),
             (faults.is_stopping, Condition::Stopping),
             (speeds.iter().any(|it| it.is_stalled), Condition::Hung),
+            (faults.is_suspect, Condition::Suspect),
             (stalled.contains(&true), Condition::Slow),
             (is_behind, Condition::Behind),
         ];

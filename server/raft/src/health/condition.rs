@@ -2,7 +2,7 @@
 
 use keystead_proto::etcdserverpb::AlarmType;
 
-use Condition::{Behind, Damaged, Fit, Full, Hung, Slow, Stopping};
+use Condition::{Behind, Damaged, Fit, Full, Hung, Slow, Stopping, Suspect};
 
 /// The condition of a member. If several apply, it is the last one. Members exchange the numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub enum Condition {
     Behind = 2,
     /// A disk is much slower than those of a quorum, or has only just recovered.
     Slow = 3,
+    /// A read of the store has crashed the last process, and the scrub has yet to verify the store.
+    Suspect = 8,
     /// A disk does not respond.
     Hung = 4,
     /// The member is about to exit.
@@ -45,7 +47,7 @@ pub(super) enum Effect {
 
 impl Condition {
     /// All conditions.
-    pub const ALL: [Self; 7] = [Fit, Behind, Slow, Hung, Stopping, Full, Damaged];
+    pub const ALL: [Self; 8] = [Fit, Behind, Slow, Suspect, Hung, Stopping, Full, Damaged];
 
     /// `None` for a release before 0.4.0, which sends no number.
     pub(crate) fn numbered(number: u32) -> Option<Self> {
@@ -95,6 +97,7 @@ impl Condition {
             Fit =>      ("fit",      Grade::Fit,      Effect::None,      "it has no fault"),
             Behind =>   ("behind",   Grade::Impaired, Effect::Withdraws, "it lags behind the cluster"),
             Slow =>     ("slow",     Grade::Impaired, Effect::NotReady,  "its disk is slow"),
+            Suspect =>  ("suspect",  Grade::Out,      Effect::Evicts,    "it is verifying its store after a crash"),
             Hung =>     ("hung",     Grade::Out,      Effect::Withdraws, "its disk does not respond"),
             Stopping => ("stopping", Grade::Out,      Effect::NotReady,  "it is stopping"),
             Full =>     ("full",     Grade::Out,      Effect::Evicts,    "its disk is full; free space on it"),

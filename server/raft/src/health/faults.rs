@@ -11,6 +11,8 @@ pub(crate) struct Faults {
     /// Only the store's manifest shows damage. That could be a mistake on all members, so it causes
     /// no alarm.
     pub(crate) has_mismatch: bool,
+    /// A read of the store has crashed the last process. A read error that has passed does that too.
+    pub(crate) is_suspect: bool,
     /// An entry needs a damaged row, so neither it nor any later one is applied.
     pub(crate) cannot_apply: bool,
     pub(crate) is_stopping: bool,

@@ -13,6 +13,7 @@ pub(crate) fn load(data_dir: &Path) -> Result<Faults, DataDirError> {
     Ok(Faults {
         is_full: Marker::Full.is_set(data_dir)?,
         is_damaged: Marker::Damaged.is_set(data_dir)?,
+        is_suspect: Marker::Suspect.is_set(data_dir)?,
         ..Faults::default()
     })
 }

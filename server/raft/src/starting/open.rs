@@ -147,6 +147,7 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
         map_bytes: config.map_bytes,
         reserve_bytes: config.flush_reserve_bytes(),
         damage_marker: Some(Marker::Damaged.path(&config.data_dir)),
+        crash_marker: Some(Marker::Suspect.path(&config.data_dir)),
         ..mvcc::Options::default()
     };
     let open_log = || Wal::open(files, log_options);

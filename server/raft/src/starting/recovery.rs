@@ -213,8 +213,11 @@ impl Recovery {
 }
 
 fn is_damaged(config: &Config, parts: &Parts) -> Result<bool, StartError> {
-    let is_marked = Marker::Damaged.is_set(&config.data_dir)?;
-    Ok(is_marked || parts.store.has_mismatch() || parts.store.counters().damaged_reads > 0)
+    let store = &parts.store;
+    Ok(Marker::Damaged.is_set(&config.data_dir)?
+        || store.has_mismatch()
+        || store.counters().damaged_reads > 0
+        || (Marker::Suspect.is_set(&config.data_dir)? && store.scrub().is_err()))
 }
 
 /// Applies the entries that the store lacks, which may change the cluster's role. Nothing flushes the

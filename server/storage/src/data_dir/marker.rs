@@ -6,7 +6,7 @@ use keystead_platform::sync_dir;
 
 use super::error::DataDirError;
 use super::files;
-use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, MEMBER, REMOVED, RESTORED};
+use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, MEMBER, REMOVED, RESTORED, SUSPECT};
 use crate::private;
 
 /// An event that a data directory records.
@@ -19,8 +19,10 @@ pub enum Marker {
     Forced,
     /// The member served another history than the cluster that lists it. It must not serve again.
     Diverged,
-    /// A read has found damage in the store, or has crashed on it. A restart does not repair it.
+    /// A read has found damage in the store. A restart does not repair it.
     Damaged,
+    /// A read of the store has crashed the process, and no scrub has verified the store since.
+    Suspect,
     /// The disk has run out of space, and too little has been freed since.
     Full,
     /// The member was removed from its cluster, and joins it again at its next start.
@@ -66,6 +68,7 @@ impl Marker {
             Self::Forced => FORCED,
             Self::Diverged => DIVERGED,
             Self::Damaged => DAMAGED,
+            Self::Suspect => SUSPECT,
             Self::Full => FULL,
             Self::Removed => REMOVED,
             Self::Compacts => COMPACTS,

@@ -13,7 +13,7 @@
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
 //!   SCRUBBED        the time of the last scrub; see `scrub_time`
-//!   FORCED, DIVERGED, DAMAGED, FULL, REMOVED, COMPACTS    see `marker`
+//!   FORCED, DIVERGED, DAMAGED, SUSPECT, FULL, REMOVED, COMPACTS    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
 //! ```
@@ -57,7 +57,7 @@ use crate::private;
 use layout::Layout;
 use names::{
     COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, LOGINS, MEMBER, REMOVED, SCRUBBED,
-    STORE, TOKENS, WAL,
+    STORE, SUSPECT, TOKENS, WAL,
 };
 
 /// An open data directory. It is locked until this value is dropped.
@@ -128,6 +128,7 @@ impl DataDir {
                 FORCED,
                 DIVERGED,
                 DAMAGED,
+                SUSPECT,
                 FULL,
                 REMOVED,
                 COMPACTS,

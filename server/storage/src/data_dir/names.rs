@@ -21,6 +21,7 @@ pub(super) const SCRUBBED_DRAFT: &str = "SCRUBBED.draft";
 pub(super) const FORCED: &str = "FORCED";
 pub(super) const DIVERGED: &str = "DIVERGED";
 pub(super) const DAMAGED: &str = "DAMAGED";
+pub(super) const SUSPECT: &str = "SUSPECT";
 pub(super) const FULL: &str = "FULL";
 pub(super) const REMOVED: &str = "REMOVED";
 /// How the names of the directories with the data of removed members begin.

@@ -29,6 +29,8 @@ function withdrawal(reason, missingBytes) {
   if (reason === "NOSPACE")
     return ["its disk is full", `${freeSpace(missingBytes)} The member then catches up by itself; ${others}`];
   if (reason === "CORRUPT") return ["its store is damaged", `${REPLACE} The others serve meanwhile.`];
+  if (reason === "SUSPECT")
+    return ["it is verifying its store after a crash", `It returns by itself if the store is intact; ${others}`];
   return ["it cannot keep up with the cluster", `It returns by itself when it has caught up; ${others}`];
 }
 
@@ -60,11 +62,40 @@ export function* inService({ members }) {
       yield { tone: "bad", sentence: `The disk of ${name} is full.`, advice: freeSpace(status.missingBytes) };
     if (status.condition === "damaged")
       yield { tone: "bad", sentence: `The store of ${name} is damaged.`, advice: REPLACE };
+    if (status.condition === "suspect")
+      yield {
+        tone: "warning",
+        sentence: `${name} is verifying its store after a crash.`,
+        advice: "Check its disk. The member reports it if the store is damaged.",
+      };
     if (status.condition === "stopping")
       yield {
         tone: "warning",
         sentence: `${name} is stopping.`,
         advice: "Let it return before you stop another member.",
+      };
+  }
+}
+
+/**
+ * The scrubs that do not succeed, unless they have already found their members damaged.
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+export function* scrubs({ members }) {
+  for (const { name, status, metrics } of members) {
+    if (!status || status.condition === "damaged") continue;
+    if (metrics?.sum("keystead_scrub_failing") === 1)
+      yield {
+        tone: "bad",
+        sentence: `The scrub of ${name} cannot read its store.`,
+        advice: "Check its disk; its log has the error. A read error that lasts counts as damage.",
+      };
+    else if (metrics?.sum("keystead_scrub_overdue") === 1)
+      yield {
+        tone: "warning",
+        sentence: `The scrub of ${name} is overdue.`,
+        advice: "It scrubs its store now. If this lasts, check its disk and its CPU.",
       };
   }
 }

@@ -5,7 +5,7 @@
 import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
 import { certificates, clientCertificates, isRevoked, revocations } from "./certificates.js";
 import { buildOf, releaseOf } from "./cluster.js";
-import { disks, inService, withdrawals } from "./conditions.js";
+import { disks, inService, scrubs, withdrawals } from "./conditions.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
 /** @import { Finding } from "./finding.d.ts" */
@@ -55,6 +55,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...revocations(cluster),
     ...alarms(cluster),
     ...inService(cluster),
+    ...scrubs(cluster),
     ...standby(cluster),
     // `keystead ui` may have the same finding about a member, with its cause.
     ...[...availability(cluster)].filter(({ sentence }) => compared.every((other) => other.sentence !== sentence)),

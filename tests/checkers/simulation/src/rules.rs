@@ -335,7 +335,7 @@ impl Facts {
 
     /// Recomputes the sums of a member's manifest. A mistake in them would take all members out.
     pub fn check_manifest(&mut self, at: usize) {
-        let scrubbed = self.member(at).map(|(_, it)| it.store().scrub(|| true));
+        let scrubbed = self.member(at).map(|(_, it)| it.store().scrub());
         if let Some(Err(error)) = scrubbed {
             self.violated(format!("the store of m{at} fails its scrub: {error}"));
         }

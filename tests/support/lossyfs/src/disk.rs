@@ -12,6 +12,15 @@ use crate::census::Census;
 /// A disk writes a sector completely or not at all.
 const SECTOR_BYTES: usize = 512;
 
+/// The reads that a disk fails with EIO.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Reads {
+    /// As during an outage of the storage.
+    All,
+    /// Those with `O_DIRECT`, as on bad sectors whose content the system's cache still has.
+    Direct,
+}
+
 /// The inode of the root directory.
 pub(crate) const ROOT: u64 = 1;
 
@@ -32,6 +41,7 @@ pub struct Disk {
     next: u64,
     operations: u64,
     fault: Option<Fault>,
+    pub(crate) failing_reads: Option<Reads>,
     pub(crate) failed_syncs_drop_pages: bool,
     pub(crate) census: Census,
 }
@@ -74,6 +84,7 @@ impl Default for Disk {
             next: ROOT + 1,
             operations: 0,
             fault: None,
+            failing_reads: None,
             failed_syncs_drop_pages: false,
             census: Census::default(),
         }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub use disk::{Disk, Fault};
+pub use disk::{Disk, Fault, Reads};
 pub use fuser::Errno;
 pub use held_reads::HeldReads;
 use parking_lot::Mutex;
@@ -78,6 +78,11 @@ impl LossyFs {
     /// Plans a failure, counted from the next operation. `None` cancels it.
     pub fn fail(&self, fault: Option<Fault>) {
         self.disk.lock().fail(fault);
+    }
+
+    /// Lets these reads fail from now on. `None` ends that.
+    pub fn fail_reads(&self, reads: Option<Reads>) {
+        self.disk.lock().failing_reads = reads;
     }
 
     /// Lets a failed sync mark the file's pages as clean, as Linux does. They stay readable, but no

@@ -16,8 +16,9 @@ use fuser::{
     ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use parking_lot::Mutex;
+use rustix::fs::OFlags;
 
-use crate::disk::{Dir, Disk, File, Node};
+use crate::disk::{Dir, Disk, File, Node, Reads};
 use crate::held_reads::Queue;
 
 /// How long the kernel may cache names and attributes. Long, because all changes go through the
@@ -231,10 +232,16 @@ impl Filesystem for Lossy {
         _: FileHandle,
         offset: u64,
         size: u32,
-        _: OpenFlags,
+        flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        let is_direct = OFlags::from_bits_retain(flags.0.cast_unsigned()).contains(OFlags::DIRECT);
+        let failing = self.disk.lock().failing_reads;
+        if failing.is_some_and(|reads| reads == Reads::All || is_direct) {
+            return reply.error(Errno::EIO);
+        }
+
         let disk = Arc::clone(&self.disk);
         let respond = move || match disk.lock().file(ino.0) {
             Ok(file) => {

@@ -15,14 +15,14 @@ pub struct Member {
     opened: Option<Opened>,
 }
 
-pub fn damage_marker(dir: &Path) -> PathBuf {
-    dir.with_extension("DAMAGED")
+pub fn crash_marker(dir: &Path) -> PathBuf {
+    dir.with_extension("SUSPECT")
 }
 
 impl Member {
     pub fn new(dir: PathBuf, options: &Options) -> Self {
         let options = Options {
-            damage_marker: Some(damage_marker(&dir)),
+            crash_marker: Some(crash_marker(&dir)),
             ..options.clone()
         };
         let mut member = Self {

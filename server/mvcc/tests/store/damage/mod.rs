@@ -144,6 +144,6 @@ impl Summary {
 
 /// Whether a process that has died has left one line about damage, and the marker.
 fn has_reported_fault(log: &str, dir: &Path) -> bool {
-    let marker = member::damage_marker(&trial::damaged_dir(dir));
+    let marker = member::crash_marker(&trial::damaged_dir(dir));
     log.lines().count() == 1 && log.contains("damaged") && marker.is_file()
 }

@@ -148,7 +148,7 @@ impl Trial {
 
     /// Returns whether the scrub has found nothing.
     fn scrub_and_read(&mut self) -> bool {
-        let scrubbed = self.damaged.store().scrub(|| true);
+        let scrubbed = self.damaged.store().scrub();
         self.compare_by(|comparison| comparison.reads());
         match &scrubbed {
             Ok(_) => assert!(
