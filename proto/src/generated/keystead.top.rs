@@ -119,7 +119,7 @@ pub struct Usage {
     #[prost(uint64, tag = "8")]
     pub mostly_bytes: u64,
 }
-/// Selects the connections that match all fields that are not empty. `host` or `user` must be given.
+/// Selects the connections that match all fields that are not empty. `host` or `user` must be given, or else only `row`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisconnectRequest {
     /// As in ClientLoad.
@@ -131,6 +131,10 @@ pub struct DisconnectRequest {
     pub user: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub program: ::prost::alloc::string::String,
+    /// A row of LoadResponse, whose counts are ignored. It selects the connections that the row counts: if it has no user or
+    /// no program, only those that have none. A release that lacks this field refuses the request.
+    #[prost(message, optional, tag = "5")]
+    pub row: ::core::option::Option<ClientLoad>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisconnectResponse {

@@ -72,10 +72,16 @@ impl Drop for Change<'_> {
 }
 
 pub(super) fn disconnection(metadata: &Metadata, request: &DisconnectRequest, connections: u64) {
-    let selection = format!(
-        "host {:?} port {} user {:?} program {:?}",
-        request.host, request.port, request.user, request.program
-    );
+    let selection = match &request.row {
+        Some(row) => format!(
+            "exactly host {:?} port {} user {:?} program {:?}",
+            row.host, row.port, row.user, row.program
+        ),
+        None => format!(
+            "host {:?} port {} user {:?} program {:?}",
+            request.host, request.port, request.user, request.program
+        ),
+    };
     tracing::info!(
         selection = shorten(&selection),
         connections,

@@ -74,6 +74,13 @@ impl Top {
 /// Refuses a request that would select every client, and spells the host as the member does.
 fn checked(mut request: DisconnectRequest) -> Result<DisconnectRequest, GrpcStatus> {
     let invalid = |text| GrpcStatus::new(Code::InvalidArgument, text);
+    if request.row.is_some() {
+        let filters = [&request.host, &request.user, &request.program];
+        return match request.port == 0 && filters.iter().all(|it| it.is_empty()) {
+            true => Ok(request),
+            false => Err(invalid("a row cannot be combined with other fields")),
+        };
+    }
     match request.host.as_str() {
         "" if request.user.is_empty() => return Err(invalid("a host or a user must be given")),
         "" | "@" => {}

@@ -107,11 +107,21 @@ impl Client {
     }
 
     pub(super) fn is_selected(&self, request: &DisconnectRequest) -> bool {
+        if let Some(row) = &request.row {
+            return self.is_counted_in(row);
+        }
         let fits = |wanted: &str, own: Option<&str>| wanted.is_empty() || own == Some(wanted);
         fits(&request.host, Some(&self.host_name()))
             && (request.port == 0 || request.port == u32::from(self.port))
             && fits(&request.user, self.user.as_deref())
             && fits(&request.program, self.program.as_deref())
+    }
+
+    fn is_counted_in(&self, row: &ClientLoad) -> bool {
+        row.host == self.host_name()
+            && (row.port == 0 || row.port == u32::from(self.port))
+            && row.user == self.user.as_deref().unwrap_or_default()
+            && row.program == self.program.as_deref().unwrap_or_default()
     }
 
     fn without_port(self) -> Self {

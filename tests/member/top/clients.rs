@@ -201,6 +201,32 @@ async fn a_client_of_the_gateway_is_listed_with_its_address_and_disconnected() {
 }
 
 #[tokio::test]
+async fn a_row_without_user_and_program_selects_only_connections_without_them() {
+    let server = start(&[]).await;
+    let mut of_a_program = watch(server.channel(), "").await;
+    let create = r#"{"create_request":{"key":"YQ=="}}"#;
+    let mut unnamed = post(server.address(), "/v3/watch", create).await;
+    unnamed.chunk().await.expect("the watcher is created");
+    for (request, expected) in [
+        (r#"{"row":{"host":"127.0.0.1"},"user":"a"}"#, "combined"),
+        (r#"{"row":{}}"#, "{}"),
+        (r#"{"row":{"host":"127.0.0.1"}}"#, "connections"),
+    ] {
+        let response = post(server.address(), "/v3/keystead/top/disconnect", request).await;
+        let body = response.text().await;
+        assert!(body.contains(expected), "{request}: {body}");
+    }
+    eventually("the end of one watcher", async || {
+        let seen = sample(&server, "top --sort watches").await;
+        (seen["clients"][1]["watches"] != 1).then_some(())
+    })
+    .await;
+    run(&server, "put billing/key a").await.expect("a put");
+    let event = of_a_program.message().await.expect("it stays open");
+    assert!(event.is_some_and(|it| it.events.len() == 1));
+}
+
+#[tokio::test]
 async fn the_streams_of_a_deleted_user_end_but_not_after_a_new_password() {
     let server = start(&[FAST_LOGINS]).await;
     add_users(&server).await;

@@ -39,6 +39,7 @@ impl Disconnect {
             port: port.into(),
             user: self.of_user.unwrap_or_default(),
             program: self.of_program.unwrap_or_default(),
+            row: None,
         };
         let (connections, missing) = keystead_top::disconnect(members, &request).await?;
         context.printer.print_disconnected(connections)?;
