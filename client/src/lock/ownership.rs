@@ -126,13 +126,40 @@ impl Ownership {
             Some(KeyChange::TakenAway { lease }) => {
                 tracing::warn!(?key, "a lock was lost: an operator released it");
                 self.publish(Loss::Revoked, None);
-                let asked = BootInstant::now();
-                if let Ok(lease) = Box::pin(client.time_to_live(lease)).await {
-                    let handover = asked.after(lease.remaining.unwrap_or_default());
-                    self.publish(Loss::Revoked, Some(handover));
-                }
+                Box::pin(self.follow_handover(&client, &key, lease, &judge)).await;
             }
             None => {}
+        }
+    }
+
+    /// Publishes when the next holder may start: when `lease` expires, or at once if the key is
+    /// deleted before that.
+    async fn follow_handover(
+        &self,
+        client: &Client,
+        key: &Bytes,
+        lease: i64,
+        judge: &impl Fn(&KeyValue) -> Option<KeyChange>,
+    ) {
+        let asked = BootInstant::now();
+        if let Ok(lease) = client.time_to_live(lease).await {
+            let handover = asked.after(lease.remaining.unwrap_or_default());
+            self.publish(Loss::Revoked, Some(handover));
+        }
+
+        let is_gone = |kv: &KeyValue| judge(kv).filter(|it| matches!(it, KeyChange::Gone(_)));
+        let is_over = |end: &Option<End>| {
+            let handover = end.and_then(|end| end.handover);
+            handover.is_some_and(|handover| BootInstant::now().until(handover).is_zero())
+        };
+        let mut ends = self.end.subscribe();
+        let was_deleted = tokio::select! {
+            biased;
+            _ = ends.wait_for(is_over) => false,
+            change = until_changed(client, key, &is_gone) => change.is_some(),
+        };
+        if was_deleted {
+            self.end();
         }
     }
 }

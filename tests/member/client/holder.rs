@@ -107,6 +107,24 @@ async fn a_lock_that_is_taken_away_changes_hands_when_its_holder_lets_go() {
 }
 
 #[tokio::test]
+async fn a_holder_has_no_time_left_when_its_key_is_deleted_during_a_release() {
+    on_each(async |server| {
+        let (client, operator) = (connect(server), connect(server));
+        let lock = client.lock("locks/x").with_ttl(HOUR);
+        let guard = lock.lock().await.expect("free");
+        take_away(&operator, Some(HOUR)).await;
+        assert_eq!(timeout(TIMEOUT, guard.lost()).await, Ok(Loss::Revoked));
+        assert!(guard.time_left() > HOUR / 2);
+        operator.delete(guard.key().clone()).await.expect("deleted");
+        eventually("the end of the grace period", async || {
+            guard.time_left().is_zero().then_some(())
+        })
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_holder_that_does_not_let_go_loses_the_lock_when_its_time_is_up() {
     on_each(async |server| {
         let client = connect(server);

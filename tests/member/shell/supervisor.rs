@@ -227,6 +227,18 @@ async fn an_operator_releases_a_lock_after_its_program_has_stopped_or_was_killed
 }
 
 #[tokio::test]
+async fn a_deleted_key_ends_the_grace_period_of_a_release() {
+    let server = server().await;
+    let text = format!("trap 'echo stopping' TERM; {STUBBORN}");
+    let (mut running, worker) = start(&server, LOCK, &text).await;
+    let _release = Running::start(&mut command(&server, ["lock", "--release", "x"]));
+    running.prints(&["stopping"]).await;
+    assert_eq!(run(&server, "del --prefix x/").await, line(0, "1\n", ""));
+    running.reports("the lock was lost").await;
+    assert_eq!((running.code().await, state(worker)), (Some(1), None));
+}
+
+#[tokio::test]
 async fn a_deleted_key_stops_a_lock_a_leader_and_a_job() {
     let server = server().await;
     let text = "sleep 600 & echo $!; wait";
