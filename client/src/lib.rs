@@ -369,7 +369,7 @@ pub use job::Job;
 pub use job::cron::Cron;
 pub use job::record::JobResult;
 pub use job::run::JobRun;
-pub use job::status::{JobState, JobStatus};
+pub use job::status::{JobState, JobStatus, TickResult};
 pub use job::tick::Tick;
 pub use keystead_proto::mvccpb::KeyValue;
 #[doc(hidden)]

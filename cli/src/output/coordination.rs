@@ -4,7 +4,9 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use keystead_client::{JobState, JobStatus, LockClient, LockQueue, Process, QueueStatus};
+use keystead_client::{
+    JobState, JobStatus, LockClient, LockQueue, Process, QueueStatus, TickResult,
+};
 use serde_json::{Value, json};
 
 use super::Printer;
@@ -58,7 +60,7 @@ pub(super) fn lock_rows(locks: &[LockQueue], hex: bool) -> Table {
 pub(super) fn job_rows(jobs: &[JobStatus], hex: bool) -> Table {
     let rows = jobs.iter().map(|job| {
         let (state, took) = state(job);
-        let mut row = vec![text(&job.name, hex), state, took];
+        let mut row = vec![text(&job.name, hex), with_schedule(job, state), took];
         row.extend(process_cells(&job.process));
         row.push(job.cron.as_ref().map_or_else(
             || keystead_duration::format(job.every),
@@ -101,10 +103,11 @@ pub(super) fn jobs(out: &mut impl Write, printer: &Printer, jobs: &[JobStatus]) 
     Ok(())
 }
 
-/// Describes the last run of a job in one line.
+/// Describes a job and its last run in one line.
 pub fn job_line(job: &JobStatus, hex: bool) -> String {
     let [host, program, pid, since] = process_cells(&job.process);
     let (state, took) = state(job);
+    let state = with_schedule(job, state);
     let took = match took.is_empty() {
         true => took,
         false => format!(" after {took}"),
@@ -119,6 +122,40 @@ pub fn job_line(job: &JobStatus, hex: bool) -> String {
 
 fn skipped(job: &JobStatus) -> Vec<String> {
     job.skipped.iter().copied().map(timestamp::format).collect()
+}
+
+/// Puts before the `state` of the last run what that state would hide.
+fn with_schedule(job: &JobStatus, state: String) -> String {
+    let mut facts = Vec::new();
+    if job.is_overdue {
+        facts.push(format!("overdue since {}", timestamp::format(job.due)));
+    }
+    if let Some(TickResult { tick, has_failed }) = job.newest_tick {
+        let result = if has_failed { "failed" } else { "succeeded" };
+        facts.push(format!("{result} for {}", timestamp::format(tick)));
+    }
+    if facts.is_empty() {
+        return state;
+    }
+    let tick = job.tick.map(timestamp::format);
+    let tick = tick.map(|it| format!(" for {it}")).unwrap_or_default();
+    format!("{}; last run{tick}: {state}", facts.join("; "))
+}
+
+/// One word for alerts. It is `succeeded` only if the newest tick that is due has succeeded.
+fn verdict(job: &JobStatus) -> &'static str {
+    let has_failed = match (job.newest_tick, &job.state) {
+        (Some(newest), _) => Some(newest.has_failed),
+        (None, JobState::Finished(result)) => Some(result.exit_code != 0),
+        (None, JobState::Died) => Some(true),
+        (None, JobState::Running) => None,
+    };
+    match has_failed {
+        Some(true) => "failed",
+        _ if job.is_overdue => "overdue",
+        Some(false) => "succeeded",
+        None => "running",
+    }
 }
 
 /// The state of the last run, and how long it took.
@@ -173,6 +210,7 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
         };
         json!({
             "name": json_text(&job.name, hex),
+            "verdict": verdict(job),
             "state": state,
             "exit_code": result.map(|result| result.exit_code),
             "seconds": result.map(|result| result.took.as_secs_f64()),
@@ -184,6 +222,9 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
             "every_seconds": job.every.as_secs(),
             "cron": job.cron,
             "skipped": skipped(job),
+            "tick": job.tick.map(timestamp::format),
+            "newest_tick": job.newest_tick.map(|it| it.tick).or(job.tick).map(timestamp::format),
+            "due": timestamp::format(job.due),
         })
     });
     jobs.collect::<Value>().to_string()
@@ -318,6 +359,10 @@ mod tests {
             state: JobState::Died,
             cron: None,
             skipped: Vec::new(),
+            tick: Some(UNIX_EPOCH),
+            newest_tick: None,
+            due: UNIX_EPOCH + Duration::from_secs(7200),
+            is_overdue: false,
         };
         let run = "make (7) on web-1, started 2025-12-24T19:40:33Z, every 1h0m0s";
         assert_eq!(job_line(&job, false), format!("report: died; {run}"));
@@ -327,6 +372,17 @@ mod tests {
             output: "no rows\n".to_owned(),
         });
         let line = format!("report: failed with 3 after 1.5s; {run}");
+        assert_eq!(job_line(&job, false), line);
+
+        let (tick, has_failed) = (UNIX_EPOCH + Duration::from_secs(3600), false);
+        job.newest_tick = Some(TickResult { tick, has_failed });
+        assert_eq!(verdict(&job), "succeeded");
+        job.is_overdue = true;
+        assert_eq!(verdict(&job), "overdue");
+        let line = format!(
+            "report: overdue since 1970-01-01T02:00:00Z; succeeded for 1970-01-01T01:00:00Z; \
+             last run for 1970-01-01T00:00:00Z: failed with 3 after 1.5s; {run}"
+        );
         assert_eq!(job_line(&job, false), line);
     }
 }

@@ -259,7 +259,7 @@ impl<S: Store> Caller<'_, S> {
         let yields = Instant::now() < self.yields_until;
         if let Some(failed) = last.failed.filter(|_| !is_behind && !yields) {
             self.skip_passed(&mut backlog, &ticks, next_due, tick);
-            let ticks = ticks.followed_by(tick, failed);
+            let ticks = ticks.followed_by(tick, last.record.every_secs, failed);
             return self.claim(last.revision, Some(ticks), backlog).await;
         }
         backlog.waiting.retain(|waiter| !self.owns(waiter.alive));

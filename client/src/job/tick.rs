@@ -78,6 +78,10 @@ pub(super) struct Ticks {
     /// The highest tick that was dropped from `earlier`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     forgotten: Option<i64>,
+    /// The scheduled time after the highest of `earlier`, if that is higher than `last`. Clients up
+    /// to 0.7.0 drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    next: Option<i64>,
 }
 
 impl Ticks {
@@ -88,6 +92,7 @@ impl Ticks {
             earlier: BTreeSet::new(),
             failed: BTreeSet::new(),
             forgotten: None,
+            next: None,
         }
     }
 
@@ -112,6 +117,17 @@ impl Ticks {
         }
     }
 
+    /// The newest tick up to `now` that has run, and the scheduled time after it. It is `last` if
+    /// all are in the future. `every_secs` is the period of the last run.
+    pub(super) fn newest(&self, every_secs: u64, now: i64) -> (i64, i64) {
+        let earlier = self.earlier.range(..=now).next_back().copied();
+        let newest = earlier.max(Some(self.last).filter(|last| *last <= now));
+        let newest = newest.unwrap_or(self.last);
+        let next = self.next.filter(|_| self.earlier.last() == Some(&newest));
+        let by_period = newest.saturating_add_unsigned(every_secs);
+        (newest, next.unwrap_or(by_period))
+    }
+
     /// Whether an earlier run than the last has used up `tick`.
     ///
     /// # Errors
@@ -129,8 +145,10 @@ impl Ticks {
         Ok(false)
     }
 
-    /// The ticks once a run of `tick` has followed the last run.
-    pub(super) fn followed_by(mut self, tick: i64, last_failed: bool) -> Ticks {
+    /// The ticks once a run of `tick` has followed the last run, whose period is `every_secs`.
+    pub(super) fn followed_by(mut self, tick: i64, every_secs: u64, last_failed: bool) -> Ticks {
+        let (highest, next) = self.newest(every_secs, i64::MAX);
+        self.next = (tick < highest).then_some(next);
         self.earlier.insert(self.last);
         self.failed.extend(last_failed.then_some(self.last));
         self.earlier.remove(&tick);
@@ -148,7 +166,7 @@ mod tests {
 
     #[test]
     fn the_latest_ticks_are_remembered_and_older_ones_are_refused() {
-        let run = |ticks: Ticks, tick: i64| ticks.followed_by(tick * 10, true);
+        let run = |ticks: Ticks, tick: i64| ticks.followed_by(tick * 10, 10, true);
         let ticks = (1..100).fold(Ticks::first(0), run);
         assert_eq!((ticks.earlier.len(), ticks.failed.len()), (63, 63));
         let used = |tick| ticks.used_earlier(tick, false).ok();
@@ -160,11 +178,19 @@ mod tests {
 
     #[test]
     fn a_tick_that_failed_is_free_for_a_retry_until_it_has_succeeded() {
-        let ticks = Ticks::first(1).followed_by(2, true);
+        let ticks = Ticks::first(1).followed_by(2, 1, true);
         assert_eq!(ticks.used_earlier(1, false).ok(), Some(true));
         assert_eq!(ticks.used_earlier(1, true).ok(), Some(false));
-        let ticks = ticks.followed_by(1, false).followed_by(3, false);
+        let ticks = ticks.followed_by(1, 1, false).followed_by(3, 1, false);
         let stored = serde_json::to_string(&ticks).expect("numbers are JSON");
         assert_eq!(stored, r#"{"last":3,"earlier":[1,2]}"#);
+    }
+
+    #[test]
+    fn the_time_after_the_newest_tick_outlasts_runs_of_older_ones() {
+        let ticks = Ticks::first(50).followed_by(40, 30, false);
+        let ticks = ticks.followed_by(30, 10, false);
+        assert_eq!(ticks.newest(10, 60), (50, 80));
+        assert_eq!(ticks.followed_by(80, 10, false).newest(10, 80), (80, 90));
     }
 }

@@ -191,6 +191,31 @@ async fn once_follows_a_cron_schedule_and_lists_the_times_that_it_skipped() {
 }
 
 #[tokio::test]
+async fn a_failed_or_overdue_tick_is_listed_whatever_ran_last() {
+    on_each(async |server| {
+        let once = "once --cron @monthly --zone UTC --scheduled";
+        for (month, name, program) in [(2, "a", "false"), (1, "a", "true"), (1, "b", "true")] {
+            let line = format!("{once} 2020-0{month}-01T00:00Z {name} -- {program}");
+            run(server, &line).await;
+        }
+        let (_, listed, _) = run(server, "once --list").await;
+        for expected in [
+            "a: overdue since 2020-03-01T00:00:00Z; failed for 2020-02-01T00:00:00Z; last run for",
+            "b: overdue since 2020-02-01T00:00:00Z; last run for 2020-01-01T00:00:00Z: succeeded",
+        ] {
+            assert!(listed.contains(expected), "{listed}");
+        }
+        let (_, json, _) = run(server, "once --list -w json").await;
+        let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
+        assert_eq!(
+            [&json[0]["verdict"], &json[1]["verdict"]],
+            ["failed", "overdue"]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_program_that_cannot_start_or_leaves_a_daemon_behind_does_not_stop_a_job() {
     on_each(async |server| {
         let (code, output, errors) = run(server, "once --every 1h x -- /no/such/program").await;
