@@ -77,7 +77,8 @@ struct Entry {
 
 impl Client {
     /// Lists the locks whose names begin with `prefix` and that are held, with their holders and
-    /// waiting clients. It reads all keys with this prefix.
+    /// waiting clients. It reads all keys with this prefix. A prefix that selects some keys of a
+    /// lock's queue lists that whole lock.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -92,11 +93,13 @@ impl Client {
     /// See [`Client::range`].
     pub async fn locks(&self, prefix: impl Into<Bytes>) -> Result<Vec<LockQueue>> {
         let client = self.for_bulk_call();
-        let keys = KeyRange::prefix(prefix);
-        let mut queues = Queues::default();
-        let mut scan = client.scan(Scan::new(keys.clone()));
-        while let Some(kv) = scan.next().await? {
-            queues.add_entry(&kv);
+        let prefix = prefix.into();
+        let mut keys = KeyRange::prefix(prefix.clone());
+        let mut queues = client.queues(keys.clone()).await?;
+        if let Some(wider) = queues.wider_prefix(&prefix) {
+            keys = KeyRange::prefix(wider);
+            queues = client.queues(keys.clone()).await?;
+            queues.retain(&prefix);
         }
 
         // A second pass, because a key may precede the entries of its lock, and the keys may not
@@ -112,6 +115,15 @@ impl Client {
         }
         Ok(queues.into_locks())
     }
+
+    async fn queues(&self, keys: KeyRange) -> Result<Queues> {
+        let mut queues = Queues::default();
+        let mut scan = self.scan(Scan::new(keys));
+        while let Some(kv) = scan.next().await? {
+            queues.add_entry(&kv);
+        }
+        Ok(queues)
+    }
 }
 
 #[derive(Default)]
@@ -123,6 +135,19 @@ impl Queues {
         if let Some((name, entry)) = read(kv) {
             self.0.entry(name).or_default().entries.push(entry);
         }
+    }
+
+    /// The prefix of the whole queues, if the keys with `prefix` may be only a part of one. Who
+    /// holds a lock depends on all of its queue.
+    fn wider_prefix(&self, prefix: &[u8]) -> Option<Vec<u8>> {
+        let mut whole = self.0.keys().map(|name| [name, &b"/"[..]].concat());
+        whole.find(|whole| !whole.starts_with(prefix))
+    }
+
+    /// Keeps the locks that have an entry with `prefix`.
+    fn retain(&mut self, prefix: &[u8]) {
+        let has_prefix = |entry: &Entry| entry.client.key.starts_with(prefix);
+        self.0.retain(|_, keys| keys.entries.iter().any(has_prefix));
     }
 
     /// Adds `kv` to each lock above it whose entry it is not.
@@ -261,6 +286,8 @@ mod tests {
         name: String,
         /// The key, its lease in hex and its value, in the order of creation from revision 1.
         keys: Vec<(String, String, Value)>,
+        #[serde(default)]
+        prefix: String,
         /// The name, the fencing tokens of the holders and of the waiters, and the blockers.
         locks: Vec<String>,
     }
@@ -296,8 +323,16 @@ mod tests {
                 });
             }
             stored.sort_by_key(|kv| kv.key.clone());
-            let mut queues = Queues::default();
-            stored.iter().for_each(|kv| queues.add_entry(kv));
+            let scan = |prefix: &[u8]| {
+                let mut queues = Queues::default();
+                let selected = stored.iter().filter(|kv| kv.key.starts_with(prefix));
+                selected.for_each(|kv| queues.add_entry(kv));
+                queues
+            };
+            let prefix = case.prefix.as_bytes();
+            let wider = scan(prefix).wider_prefix(prefix);
+            let mut queues = scan(wider.as_deref().unwrap_or(prefix));
+            queues.retain(prefix);
             stored.iter().for_each(|kv| queues.add_other(kv));
             let listed = Vec::from_iter(queues.into_locks().iter().map(describe));
             assert_eq!(listed, case.locks, "{}", case.name);
