@@ -38,9 +38,18 @@ impl Relay {
         let channel = client.channel().clone();
         Relay {
             channel: match token {
-                Some(token) => channel.with_token(token),
+                Some(_) => channel.with_token(token),
                 None => channel,
             },
+            options: client.call_options(),
+        }
+    }
+
+    /// Calls without a token, as the login of another program must: it does not depend on the
+    /// client's password.
+    pub fn without_token(client: &Client) -> Relay {
+        Relay {
+            channel: client.channel().clone().with_token(None),
             options: client.call_options(),
         }
     }

@@ -34,6 +34,9 @@ pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
 
 const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 
+/// A user must be able to log in after the lent password has been changed.
+const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
+
 /// etcd does not have this method. The web UI then gets an empty response, and shows no authors.
 const CHANGES: &str = "/keystead.history.History/Changes";
 
@@ -52,7 +55,7 @@ const CALLS: &[(&str, &str)] = &[
     ("/v3/keystead/top/load",            "/keystead.top.Top/Load"),
     ("/v3/keystead/top/space",           "/keystead.top.Top/Space"),
     ("/v3/keystead/top/disconnect",      DISCONNECT),
-    ("/v3/auth/authenticate",   "/etcdserverpb.Auth/Authenticate"),
+    ("/v3/auth/authenticate",   AUTHENTICATE),
     ("/v3/auth/status",         "/etcdserverpb.Auth/AuthStatus"),
     ("/v3/auth/user/list",      "/etcdserverpb.Auth/UserList"),
     ("/v3/auth/user/get",       "/etcdserverpb.Auth/UserGet"),
@@ -98,7 +101,10 @@ impl Call {
         // Fails once all endpoints have failed. The call itself would wait for one until its
         // deadline.
         client.ready().await?;
-        let relay = Relay::new(client, token);
+        let relay = match self.method {
+            AUTHENTICATE => Relay::without_token(client),
+            _ => Relay::new(client, token),
+        };
         let response = match self.changes {
             true => relay.write(self.method, &self.request).await?,
             false => match relay.read(self.method, &self.request).await {

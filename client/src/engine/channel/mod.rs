@@ -159,9 +159,9 @@ impl Channel {
         is_admitted.then_some(()).ok_or_else(closed)
     }
 
-    /// The same channel with another program's token in place of the client's user.
-    pub(crate) fn with_token(mut self, token: HeaderValue) -> Channel {
-        self.identity = Identity::Fixed(Some(token));
+    /// The same channel with another program's token, or with none, in place of the client's user.
+    pub(crate) fn with_token(mut self, token: Option<HeaderValue>) -> Channel {
+        self.identity = Identity::Fixed(token);
         self.status_check = Arc::default();
         self
     }
