@@ -142,7 +142,7 @@ pub(super) fn written_lines(
                 format!(" (changed later, at revision {revision})")
             }
             Action::KeepLater(None) => " (changed later)".to_owned(),
-            Action::KeepLeased => " (belongs to a lease)".to_owned(),
+            Action::KeepLeased => " (has or had a lease)".to_owned(),
             Action::Create | Action::Update | Action::Delete => String::new(),
         };
         kept += usize::from(!why.is_empty());

@@ -14,7 +14,7 @@ async fn a_deletion_is_taken_back_except_for_later_writes_and_leases() {
         ok(server, &format!("put a/leased v --lease {lease}")).await;
         ok(server, "put a/lost old; put a/newer old; del a/ --prefix").await;
         ok(server, "put a/newer new").await;
-        let items = "keep    a/leased (belongs to a lease)\n\
+        let items = "keep    a/leased (has or had a lease)\n\
                      create  a/lost\n\
                      keep    a/newer (changed later, at revision 6)\n";
         let preview = fails(server, "undo 5 --dry-run", FORCE).await;
