@@ -6,6 +6,7 @@ import js from "@eslint/js";
 const MARKUP = ["innerHTML", "outerHTML", "insertAdjacentHTML", "setHTMLUnsafe", "parseFromString", "srcdoc"];
 
 export default [
+  { ignores: ["server/web-ui/web/vendor/"] },
   js.configs.recommended,
   {
     rules: {

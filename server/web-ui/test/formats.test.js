@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { fromPrintable, fromText, printable, toText } from "../web/formats/bytes.js";
-import { diff, legible } from "../web/formats/diff.js";
+import { fromPrintable, fromText, printable, shellWord, toText } from "../web/formats/bytes.js";
+import { diff } from "../web/formats/diff.js";
 import { fromHex, toHex } from "../web/formats/hex.js";
 import { revealed } from "../web/formats/hidden.js";
 import { parseJson, parseObject } from "../web/formats/json.js";
@@ -34,6 +34,11 @@ test("a key is written as one line from which its bytes can be read again", () =
     assert.equal(printable(key), text);
     assert.equal(fromPrintable(text), key);
   }
+});
+
+test("a key is quoted for the shell", () => {
+  const keys = ["imp/a/", "a b/$x", "it's\n\xff/"];
+  assert.deepEqual(keys.map(shellWord), ["imp/a/", "'a b/$x'", "$'it\\x27s\\x0a\\xff/'"]);
 });
 
 test("what hides in a line gets a label, and the line keeps its text", () => {
@@ -124,21 +129,35 @@ test("a difference has the changed lines and three lines around them", () => {
     ["aa", "aaa", "a a +a"],
     ["", "a", "+a"],
   ]) {
-    const lines = diff([...before].join("\n"), [...after].join("\n"));
+    const { lines } = diff([...before].join("\n"), [...after].join("\n"));
     assert.equal(lines.map(({ change, text }) => marks[change] + text).join(" "), expected);
   }
 });
 
-test("a difference shows the first character that differs", () => {
-  const long = "x".repeat(500);
+test("a difference shows each change of a long line, and what hides in a line", () => {
+  const long = "x".repeat(3000);
   for (const [before, after, expected] of [
-    [`${long}a`, `${long}b${long}`, /^…x{40}a\|…x{40}bx+…$/],
+    [`a${long}b`, `c${long}d`, /^ax{40}…x{40}b\|cx{40}…x{40}d$/],
+    [`${long}a`, `${long}b${"y".repeat(3000)}`, /^…x{40}a\|…x{40}by{3000}$/],
     [`1\n${long}a`, `2\n${long}b`, /^1\|…x+a\|2\|…x+b$/],
     ["a\r\nb", "a\nb ", /^a\\x0d\|b\|a\|b\\x20$/],
   ]) {
-    const lines = legible(diff(`${before}`, `${after}`), 10, 100);
+    const { lines } = diff(`${before}`, `${after}`, Infinity);
     assert.match(lines.map(({ text }) => text).join("|"), new RegExp(expected));
   }
+});
+
+test("a difference of large texts has every change and no other line, or says that it has", () => {
+  const old = Array.from({ length: 30_000 }, (_, index) => `field ${index}`);
+  const fresh = old.map((line, index) => (index % 2900 === 0 ? `${line}!` : line));
+  const { lines, isMinimal } = diff(old.join("\n"), fresh.join("\n"), Infinity);
+  const texts = (/** @type {string} */ wanted) =>
+    lines.filter(({ change }) => change === wanted).map(({ text }) => text);
+  const added = fresh.filter((line) => line.endsWith("!"));
+  assert.deepEqual([texts("removed"), texts("added"), isMinimal], [added.map((it) => it.slice(0, -1)), added, true]);
+
+  const late = diff("a\nb\nc", "c\nb\na", -1000);
+  assert.deepEqual([late.lines.map(({ text }) => text).join(""), late.isMinimal], ["abccba", false]);
 });
 
 test("a quantile counts only what was observed between two samples", () => {

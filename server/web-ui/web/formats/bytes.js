@@ -67,6 +67,16 @@ export function fromPrintable(text) {
   return fromText(text).replace(/\\x[0-9a-f]{2}/g, (escape) => String.fromCharCode(parseInt(escape.slice(2), 16)));
 }
 
+/**
+ * Writes bytes as one argument for bash or zsh.
+ * @param {Bytes} bytes
+ */
+export function shellWord(bytes) {
+  if (/^[\w@%+:,./-]+$/.test(bytes)) return bytes;
+  const text = printable(bytes);
+  return /\\x|'/.test(text) ? `$'${bytes.replace(/[^\w./-]/g, escaped)}'` : `'${text}'`;
+}
+
 /** @param {Bytes} bytes */
 export function escaped(bytes) {
   return Array.from(bytes, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`).join("");

@@ -1,70 +1,60 @@
-// Compares two texts line by line.
+// Compares two texts line by line, and long lines character by character. The comparison is that of jsdiff, by Kevin
+// Decker and others, whose files and licence are in `vendor/jsdiff`.
 
-import { escaped, fromText, sharedLength, UNSEEN } from "./bytes.js";
+import { diffArrays } from "../vendor/jsdiff/diff/array.js";
+import { escaped, fromText, UNSEEN } from "./bytes.js";
 
 /** @typedef {{ change: "same" | "added" | "removed" | "skipped", text: string }} DiffLine */
 
 /** The unchanged lines that are kept before and after a change. */
 const CONTEXT_LINES = 3;
 
-/** The largest table of the comparison: 8 MB. Beyond it, all lines between the first and the last change differ. */
-const MAX_CELLS = 4_000_000;
+/** In a line that is longer than this, the unchanged parts are left out. */
+const LONG_LINE_CHARACTERS = 200;
 
-/** The characters that are kept before the first difference in a line that is cut. */
+/** The characters that are kept before and after each change in such a line. */
 const CONTEXT_CHARACTERS = 40;
+
+/** The time grows with the square of the differences. What is not compared by then is shown as replaced. */
+const TIME_LIMIT_MS = 2000;
 
 /** Unseen characters other than the tab, and blanks at the end of a line. */
 const UNSEEN_IN_LINE = new RegExp(`(?!\\t)(?:${UNSEEN.source})|[ \\t]$`, "gu");
 
 /**
- * The changed lines with their context. One line that is `skipped` stands for each run of other lines.
+ * All changed lines with their context. One line that is `skipped` stands for each run of other lines, and `…` for a
+ * part of a long line. Unless the result `isMinimal`, some of what it shows as changed may be equal.
  * @param {string} before
  * @param {string} after
- * @returns {DiffLine[]}
  */
-export function diff(before, after) {
-  const [old, fresh] = [split(before), split(after)];
-  const shorter = Math.min(old.length, fresh.length);
-  let head = 0;
-  while (head < shorter && old[head] === fresh[head]) head++;
-  let tail = 0;
-  while (head + tail < shorter && old.at(-1 - tail) === fresh.at(-1 - tail)) tail++;
-  return withContext([
-    ...marked("same", old.slice(0, head)),
-    ...align(old.slice(head, old.length - tail), fresh.slice(head, fresh.length - tail)),
-    ...marked("same", old.slice(old.length - tail)),
-  ]);
+export function diff(before, after, timeLimitMs = TIME_LIMIT_MS) {
+  const deadline = Date.now() + timeLimitMs;
+  let isMinimal = true;
+  /** @type {Compare} */
+  const compare = (old, fresh) => {
+    const runs = diffArrays(old, fresh, { timeout: deadline - Date.now() });
+    isMinimal &&= runs !== undefined;
+    return (
+      runs ?? [
+        { removed: true, added: false, value: old },
+        { removed: false, added: true, value: fresh },
+      ]
+    );
+  };
+
+  /** @type {DiffLine[][]} */
+  const groups = [];
+  const runs = compare(split(before), split(after));
+  for (const [index, { added, removed, value }] of runs.entries()) {
+    const [previous, next] = [runs[index - 1], runs[index + 1]];
+    if (removed) groups.push(replacement(value, next?.added ? next.value : [], compare));
+    else if (!added) groups.push(context(value, previous !== undefined, next !== undefined));
+    else if (!previous?.removed) groups.push(replacement([], value, compare));
+  }
+  return { lines: groups.flat(), isMinimal };
 }
 
-/**
- * Makes each change visible: a line is cut to `width` around its first difference, and unseen characters are escaped.
- * @param {DiffLine[]} lines
- * @param {number} count How many lines are wanted.
- * @param {number} width
- * @returns {DiffLine[]}
- */
-export function legible(lines, count, width) {
-  return lines.slice(0, count).map(({ change, text }, index) => {
-    const isChanged = change === "added" || change === "removed";
-    const first = isChanged && text.length > width ? sharedLength(text, counterpart(lines, index)) : 0;
-    const start = Math.max(0, first - CONTEXT_CHARACTERS);
-    const cut = `${start > 0 ? "…" : ""}${text.slice(start, start + width)}${start + width < text.length ? "…" : ""}`;
-    return { change, text: isChanged ? cut.replace(UNSEEN_IN_LINE, (unseen) => escaped(fromText(unseen))) : cut };
-  });
-}
-
-/**
- * In a run of changes, the first added line replaces the first removed one, and so on.
- * @param {DiffLine[]} lines
- * @param {number} index
- */
-function counterpart(lines, index) {
-  const start = lines.findLastIndex(({ change }, at) => at < index && change === "same") + 1;
-  const end = lines.findIndex(({ change }, at) => at > index && change === "same");
-  const own = lines[index]?.change;
-  const place = lines.slice(start, index).filter(({ change }) => change === own).length;
-  return lines.slice(start, end < 0 ? undefined : end).filter(({ change }) => change !== own)[place]?.text ?? "";
-}
+/** @typedef {(old: string[], fresh: string[]) => { added: boolean, removed: boolean, value: string[] }[]} Compare */
 
 /** @param {string} text */
 function split(text) {
@@ -72,51 +62,65 @@ function split(text) {
 }
 
 /**
- * @param {DiffLine["change"]} change
- * @param {string[]} lines
+ * @param {string[]} lines Unchanged.
+ * @param {boolean} followsChange
+ * @param {boolean} precedesChange
  * @returns {DiffLine[]}
  */
-function marked(change, lines) {
-  return lines.map((text) => ({ change, text }));
+function context(lines, followsChange, precedesChange) {
+  /** @type {(text: string) => DiffLine} */
+  const same = (text) => ({
+    change: "same",
+    text: text.length > LONG_LINE_CHARACTERS ? `${text.slice(0, LONG_LINE_CHARACTERS)}…` : text,
+  });
+  const ends = endsOf(lines, followsChange, precedesChange, CONTEXT_LINES);
+  return ends ? [...ends.head.map(same), { change: "skipped", text: "" }, ...ends.tail.map(same)] : lines.map(same);
 }
 
 /**
- * Keeps the longest common subsequence.
- * @param {string[]} old
- * @param {string[]} fresh
+ * The first added line replaces the first removed one, and so on.
+ * @param {string[]} removed
+ * @param {string[]} added
+ * @param {Compare} compare
+ * @returns {DiffLine[]}
  */
-function align(old, fresh) {
-  const width = fresh.length + 1;
-  if (old.length * width > MAX_CELLS) return [...marked("removed", old), ...marked("added", fresh)];
-  const table = new Uint16Array((old.length + 1) * width);
-  const common = (/** @type {number} */ i, /** @type {number} */ j) => table[i * width + j] ?? 0;
-  for (let i = old.length - 1; i >= 0; i--) {
-    for (let j = fresh.length - 1; j >= 0; j--) {
-      table[i * width + j] =
-        old[i] === fresh[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
-    }
-  }
-  /** @type {DiffLine[]} */
-  const lines = [];
-  let [i, j] = [0, 0];
-  while (i < old.length && j < fresh.length) {
-    const [removed = "", added = ""] = [old[i], fresh[j]];
-    const change = removed === added ? "same" : common(i + 1, j) >= common(i, j + 1) ? "removed" : "added";
-    lines.push({ change, text: change === "added" ? added : removed });
-    if (change !== "added") i++;
-    if (change !== "removed") j++;
-  }
-  return [...lines, ...marked("removed", old.slice(i)), ...marked("added", fresh.slice(j))];
+function replacement(removed, added, compare) {
+  const folded = removed.slice(0, added.length).map((old, index) => fold(old, added[index] ?? "", compare));
+  /** @type {(change: "added" | "removed") => (text: string, index: number) => DiffLine} */
+  const line = (change) => (text, index) => ({
+    change,
+    text: (folded[index]?.[change] ?? text).replace(UNSEEN_IN_LINE, (unseen) => escaped(fromText(unseen))),
+  });
+  return [...removed.map(line("removed")), ...added.map(line("added"))];
 }
 
-/** @param {DiffLine[]} lines */
-function withContext(lines) {
-  /** @type {DiffLine[]} */
-  const kept = [];
-  for (const [index, line] of lines.entries()) {
-    const around = lines.slice(Math.max(0, index - CONTEXT_LINES), index + CONTEXT_LINES + 1);
-    if (around.some(({ change }) => change !== "same")) kept.push(line);
-    else if (kept.at(-1)?.change !== "skipped") kept.push({ change: "skipped", text: "" });
+/**
+ * Leaves out what two long lines have in common.
+ * @param {string} old
+ * @param {string} fresh
+ * @param {Compare} compare
+ */
+function fold(old, fresh, compare) {
+  if (Math.min(old.length, fresh.length) <= LONG_LINE_CHARACTERS) return undefined;
+  const folded = { removed: "", added: "" };
+  const runs = compare([...old], [...fresh]);
+  for (const [index, { added, removed, value }] of runs.entries()) {
+    const ends = !added && !removed && endsOf(value, index > 0, index < runs.length - 1, CONTEXT_CHARACTERS);
+    const text = (ends ? [...ends.head, "…", ...ends.tail] : value).join("");
+    if (!added) folded.removed += text;
+    if (!removed) folded.added += text;
   }
-  return kept;
+  return folded;
+}
+
+/**
+ * The parts of an unchanged run that are next to a change. Undefined if that is all of it.
+ * @param {string[]} run
+ * @param {boolean} followsChange
+ * @param {boolean} precedesChange
+ * @param {number} kept
+ */
+function endsOf(run, followsChange, precedesChange, kept) {
+  const [head, tail] = [followsChange ? run.slice(0, kept) : [], precedesChange ? run.slice(-kept) : []];
+  return head.length + tail.length < run.length ? { head, tail } : undefined;
 }

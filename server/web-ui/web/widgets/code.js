@@ -1,18 +1,23 @@
 // Shows a value with colours and line numbers, or the difference between two values.
 
 import { h } from "../dom/element.js";
-import { diff, legible } from "../formats/diff.js";
+import { diff } from "../formats/diff.js";
 import { revealed } from "../formats/hidden.js";
+import { count } from "../formats/units.js";
 import { Value } from "../formats/value.js";
 import { masked } from "./secret.js";
 
 /** @import { Content, Markup } from "../dom/element.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
+/** @import { DiffLine } from "../formats/diff.js" */
 /** @import { Format } from "../formats/value.js" */
 /** @typedef {{ key: Bytes, value: Bytes }} Entry */
 
-/** More would make the web UI slow. A history has many differences, so each of them gets less. */
-const SHOWN = { valueLines: 3000, diffLines: 200, diffWidth: 1000, characters: 200_000 };
+/** More would make the web UI slow. */
+const SHOWN = { valueLines: 3000, characters: 200_000 };
+
+/** A history has many differences, so each begins with little. Each click shows this many times as much. */
+const DIFFERENCE = { lines: 200, characters: 20_000, growth: 10 };
 
 const QUOTED = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;
 const TOKEN = new RegExp(
@@ -78,19 +83,50 @@ export function differenceBlock(before, after) {
       const [old, fresh] = [before && Value.of(before), Value.of(after)];
       // If only the layout of a document has changed, its formatted texts are equal.
       const format = old?.as(fresh.bestFormat) === fresh.as(fresh.bestFormat) ? "text" : fresh.bestFormat;
-      const lines = diff(old?.as(format) ?? "", fresh.as(format));
+      const { lines, isMinimal } = diff(old?.as(format) ?? "", fresh.as(format));
       if (lines.length === 0) return h("p.footnote", "The value is empty.");
-      const shown = legible(lines, SHOWN.diffLines, SHOWN.diffWidth).map(({ change, text }) => {
-        const tag = { same: "span", skipped: "span", added: "ins", removed: "del" }[change];
-        return h(`${tag}.line.${change}`, coloured(text, format), "\n");
-      });
-      return h(
-        "div",
-        h("pre.code.difference", { role: "group", "aria-label": "Difference" }, shown),
-        lines.length > SHOWN.diffLines && h("p.footnote", "More lines differ."),
-      );
+      /** @type {(scale: number) => Markup} */
+      const draw = (scale) => {
+        const { shown, hidden } = beginning(lines, scale);
+        const onclick = () => drawnDifferences.set(after, { inputs: before, markup: draw(scale * DIFFERENCE.growth) });
+        const rows = shown.map(({ change, text }) => {
+          const tag = { same: "span", skipped: "span", added: "ins", removed: "del" }[change];
+          return h(`${tag}.line.${change}`, coloured(text, format), "\n");
+        });
+        return h(
+          "div",
+          h("pre.code.difference", { role: "group", "aria-label": "Difference" }, rows),
+          hidden > 0 &&
+            h(
+              "div.progress",
+              h("p.muted", `The difference continues for ${count(hidden, "line")}.`),
+              h("button", { type: "button", onclick }, "Show more"),
+            ),
+          !isMinimal && h("p.footnote", "The values differ too much to compare in time, so equal parts are shown too."),
+        );
+      };
+      return draw(1);
     })
   );
+}
+
+/**
+ * The first lines of a difference, and the number of the others. A line that is cut counts among both.
+ * @param {DiffLine[]} lines
+ * @param {number} scale
+ */
+function beginning(lines, scale) {
+  /** @type {DiffLine[]} */
+  const shown = [];
+  let room = scale * DIFFERENCE.characters;
+  for (const { change, text } of lines.slice(0, scale * DIFFERENCE.lines)) {
+    if (text.length > room) {
+      return { shown: [...shown, { change, text: `${text.slice(0, room)}…` }], hidden: lines.length - shown.length };
+    }
+    shown.push({ change, text });
+    room -= text.length;
+  }
+  return { shown, hidden: lines.length - shown.length };
 }
 
 /**
