@@ -6,12 +6,14 @@
 //   api/      calls and watches of etcd's JSON gateway
 //   dom/      drawing, addresses, and the loops that keep data current
 //   formats/  bytes, JSON, YAML and differences, without I/O
+//   vendor/   unmodified files of other projects
 
 import { render } from "./dom/element.js";
 import { dropUnused, refresh } from "./dom/live.js";
 import { redraw, startDrawing } from "./dom/redraw.js";
 import { route } from "./dom/route.js";
 import { app } from "./views/app.js";
+import { followLogout } from "./views/login.js";
 import { handleShortcut } from "./views/shortcuts.js";
 import { dismissDialog, hasDraft } from "./widgets/dialog.js";
 import { hideSecret } from "./widgets/secret.js";
@@ -23,6 +25,7 @@ const CLOCK_MS = 1000;
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 
 applyTheme();
+followLogout();
 startDrawing(() => {
   render(root, app());
   dropUnused();
@@ -41,6 +44,8 @@ addEventListener("beforeunload", (event) => {
 });
 addEventListener("keydown", handleShortcut);
 addEventListener("online", refresh);
+addEventListener("storage", followLogout);
+addEventListener("pageshow", followLogout);
 document.addEventListener("visibilitychange", refresh);
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
 
@@ -50,5 +55,5 @@ setInterval(() => document.hidden || redraw(), CLOCK_MS);
  */
 function subject(hash) {
   const { view, query } = route(hash);
-  return [view, query["key"], query["page"]].join();
+  return [view, query["key"], query["page"], query["before"]].join();
 }

@@ -163,7 +163,7 @@ export async function settle(page) {
     if (document.querySelector("[aria-busy=true], dialog .loading")) return false;
     const dialog = document.querySelector("dialog");
     if (!/Trying again is safe|could not be counted/.test(dialog?.textContent ?? "")) return true;
-    dialog?.querySelector("form")?.requestSubmit();
+    [...(dialog?.querySelectorAll("button") ?? [])].at(-1)?.click();
     return false;
   }
   await eventually(async () => assert.ok(await page.evaluate(isSettled), "the form gets no answer"));
@@ -178,6 +178,11 @@ export function region(page, name) {
 export async function goTo(page, name) {
   await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name }).click();
   await page.getByRole("heading", { name, level: 1 }).waitFor();
+}
+
+/** Opens an address without loading the page again. @param {Page} page @param {string} view */
+export function navigate(page, view) {
+  return page.evaluate((hash) => (location.hash = hash), `#/${view}`);
 }
 
 /** @param {Page} page */

@@ -1,7 +1,7 @@
 // A cluster of Keystead or etcd for one test, and the command line for it.
 
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -87,11 +87,16 @@ export class Cluster {
 
   /** Starts a command of `keystead` for this cluster. @param {string[]} args */
   command(...args) {
+    return this.#start(args);
+  }
+
+  /** @param {string[]} args */
+  #start(args, input = "") {
     const endpoints = args.some((arg) => arg.startsWith("--endpoints="))
       ? []
       : [`--endpoints=${this.members.map(({ url }) => url).join(",")}`];
     const timeouts = ["--command-timeout=60s", "--dial-timeout=20s"];
-    return new Program(this.t, KEYSTEAD, [...endpoints, ...timeouts, ...this.credentials, ...args]);
+    return new Program(this.t, KEYSTEAD, [...endpoints, ...timeouts, ...this.credentials, ...args], input);
   }
 
   /** Runs a command once, and returns its output. @param {string[]} args */
@@ -115,6 +120,23 @@ export class Cluster {
     await this.ensure("put", key, value);
   }
 
+  /** Writes many or large keys, in one revision if they fit. @param {[key: string, value: string][]} entries */
+  async putAll(entries) {
+    const file = join(this.directory, "import.json");
+    writeFileSync(file, JSON.stringify(entries.map(([key, value]) => ({ key, flags: 0, value: btoa(value) }))));
+    await this.insist("import", "--format=consul", file);
+  }
+
+  /** @param {string} prefix */
+  async count(prefix) {
+    return Number(JSON.parse(await this.insist("get", prefix, "--prefix", "--limit=1", "--write-out=json")).count ?? 0);
+  }
+
+  /** The revision of the store. */
+  async revision() {
+    return Number(JSON.parse(await this.insist("get", "none", "--write-out=json")).header.revision);
+  }
+
   /** Returns a key's value; empty if there is no such key. @param {string} key */
   async value(key) {
     return (await this.insist("get", key, "--print-value-only")).replace(/\n$/, "");
@@ -129,6 +151,11 @@ export class Cluster {
     await this.#addReader();
     await this.ensure("auth", "enable", "--user=root:secret");
     if (!this.flags.includes("--client-cert-auth")) this.credentials.push("--user=root:secret");
+  }
+
+  /** @param {string} user @param {string} password */
+  async changePassword(user, password) {
+    await eventually(() => this.#start(["user", "passwd", user, "--interactive=false"], `${password}\n`).output());
   }
 
   /** Ends the tokens of `reader`, as their time would. A short lifetime would also end them at the wrong moments. */

@@ -14,7 +14,10 @@ export const TIMEOUT_MS = 90_000;
 
 const REPOSITORY = join(import.meta.dirname, "../../..");
 export const KEYSTEAD = process.env.KEYSTEAD_BIN ?? join(REPOSITORY, "target/debug/keystead");
-export const ETCD = join(process.env.KEYSTEAD_ORACLE || join(REPOSITORY, "tests/oracle/bin"), "etcd");
+const ORACLE = process.env.KEYSTEAD_ORACLE || join(REPOSITORY, "tests/oracle/bin");
+export const ETCD = join(ORACLE, "etcd");
+/** Uses etcd's Go client: see tests/oracle/concurrency. */
+export const GO_CLIENT = join(ORACLE, "concurrency");
 
 /** Variables that might name a cluster or configure a member. */
 const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ETCD")));
@@ -29,8 +32,9 @@ export class Program {
   stderr = "";
 
   /** @param {TestContext} t @param {string} path @param {string[]} args */
-  constructor(t, path, args) {
-    this.child = spawn(path, args, { env: environment, stdio: ["ignore", "pipe", "pipe"] });
+  constructor(t, path, args, input = "") {
+    this.child = spawn(path, args, { env: environment, stdio: "pipe" });
+    this.child.stdin.end(input);
     this.child.stdout.setEncoding("utf8").on("data", (text) => (this.stdout += text));
     this.child.stderr.setEncoding("utf8").on("data", (text) => (this.stderr += text));
     /** Resolves to the exit code. */

@@ -37,6 +37,8 @@ export class CallError extends Error {
   constructor(kind, message) {
     super(message);
     this.kind = kind;
+    /** What the call has read before must no longer be shown. */
+    this.endsAccess = kind === "denied" || kind === "login";
   }
 }
 
@@ -71,9 +73,20 @@ export async function call(path, request, signal) {
   try {
     return await post("../", path, request, { signal, token: login?.token });
   } catch (error) {
-    if (failedAs(error, "login") && login === session.login) session.challenge = login ? "expired" : "missing";
+    if (error instanceof CallError && error.kind === "login" && login === session.login) {
+      session.challenge = challengeOf(error.message, login !== undefined);
+    }
     throw error;
   }
+}
+
+/**
+ * @param {string} message
+ * @param {boolean} hasLogin
+ */
+function challengeOf(message, hasLogin) {
+  if (!hasLogin) return message.includes("authentication failed") ? "refused" : "missing";
+  return message.includes("revision of auth store is old") ? "outdated" : "expired";
 }
 
 /**
@@ -196,7 +209,7 @@ function refusal(status, body) {
   if (body.startsWith("Open the link that keystead ui printed")) return new CallError("unavailable", LINK_EXPIRED);
   const reported = body.startsWith("{") ? /** @type {{ message?: string }} */ (parse(body)).message : undefined;
   const message = reported?.replace(/^etcdserver: (mvcc: )?/, "") ?? `the server responded with HTTP status ${status}`;
-  if (/user name is empty|invalid auth token|revision of auth store is old/.test(message)) {
+  if (/user name is empty|invalid auth token|revision of auth store is old|authentication failed/.test(message)) {
     return new CallError("login", message);
   }
   if (message.includes("has been compacted")) return new CallError("compacted", message);

@@ -41,7 +41,7 @@ export class Live {
   /** @type {T | undefined} */
   value;
   /**
-   * Why the last load failed. The value before it stays.
+   * Why the last load failed. The value before it stays, unless the error has `endsAccess`.
    * @type {Error | undefined}
    */
   error;
@@ -80,7 +80,8 @@ export class Live {
         show(value);
         await this.#wait(value, feed, performance.now() - started);
       } catch (error) {
-        show(this.value, /** @type {Error} */ (error));
+        const failure = /** @type {Error & { endsAccess?: boolean }} */ (error);
+        show(failure.endsAccess ? undefined : this.value, failure);
         await sleep(RETRY_MS, signal);
       }
       round.abort();
@@ -203,6 +204,13 @@ export function dropUnused() {
     running.delete(id);
   }
   used.clear();
+}
+
+/** Drops all data. The next drawing loads what it needs. */
+export function forgetAll() {
+  used.clear();
+  dropUnused();
+  redraw();
 }
 
 /** Loads everything again now, or stops everything if the tab is hidden. */

@@ -21,6 +21,9 @@ import { reachesLeader } from "./status.js";
 
 const POLL_MS = 15_000;
 
+/** How often one permission is checked. */
+const PERMISSION_POLL_MS = 2000;
+
 /** @type {Source<Access>} */
 export const accessSource = {
   async load({ signal, previous }) {
@@ -43,6 +46,15 @@ export const accessSource = {
   },
   outdated: POLL_MS,
 };
+
+/**
+ * Fails when the user may no longer read a range.
+ * @param {Range} range
+ * @returns {Source<unknown>}
+ */
+export function permissionSource(range) {
+  return { load: ({ signal }) => checkReadable(range, signal), outdated: PERMISSION_POLL_MS };
+}
 
 /**
  * @param {string} user

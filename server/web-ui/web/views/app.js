@@ -3,7 +3,7 @@
 import { failedAs, LINK_EXPIRED } from "../api/gateway.js";
 import { session } from "../api/session.js";
 import { h } from "../dom/element.js";
-import { follow, refresh } from "../dom/live.js";
+import { follow, forgetAll } from "../dom/live.js";
 import { href, route } from "../dom/route.js";
 import { accessSource } from "../model/access.js";
 import { NO_LEADER, statusSource } from "../model/status.js";
@@ -14,7 +14,7 @@ import { dialog } from "../widgets/dialog.js";
 import { icon } from "../widgets/icon.js";
 import { announcements, empty, loaded, notice } from "../widgets/notice.js";
 import { themeButton } from "../widgets/theme.js";
-import { loginView, logOut } from "./login.js";
+import { loginView, logOut, recordViewer } from "./login.js";
 import { codeOf, VIEWS } from "./navigation.js";
 
 /** @import { Context } from "../api/wire.d.ts" */
@@ -27,14 +27,19 @@ import { codeOf, VIEWS } from "./navigation.js";
 let drawnRanges = "";
 
 export function app() {
-  if (session.challenge) return loginView();
+  if (session.challenge) {
+    setTitle("Log in");
+    return loginView();
+  }
   const access = follow("access", accessSource);
   const status = follow("status", statusSource);
-  if (access.value) followPermissions(access.value);
+  if (access.value) {
+    recordViewer(access.value.user);
+    followPermissions(access.value);
+  }
   const { view: id, query } = route();
   const view = VIEWS.find((candidate) => candidate.id === id);
-  const title = [query["key"] ?? query["prefix"], view?.title, "Keystead"].filter(Boolean).join(" · ");
-  if (document.title !== title) document.title = title;
+  setTitle(query["key"] ?? query["prefix"], view?.title);
   const code = view && codeOf(view);
   const content = loaded(access, (value) =>
     code
@@ -56,13 +61,19 @@ export function app() {
   ];
 }
 
+/** @param {(string | undefined)[]} parts */
+function setTitle(...parts) {
+  const title = [...parts, "Keystead"].filter(Boolean).join(" · ");
+  if (document.title !== title) document.title = title;
+}
+
 /**
- * Loads all data again after this drawing, if the user may now read other keys.
+ * Drops all data after this drawing, if the user may now read other keys.
  * @param {Access} access
  */
 function followPermissions({ readable }) {
   const ranges = JSON.stringify(readable);
-  if (drawnRanges && drawnRanges !== ranges) queueMicrotask(refresh);
+  if (drawnRanges && drawnRanges !== ranges) queueMicrotask(forgetAll);
   drawnRanges = ranges;
 }
 

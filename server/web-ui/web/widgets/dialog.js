@@ -1,16 +1,20 @@
-// The one modal dialog. Its state lives outside the document, so a draft survives a login in between.
+// The one modal dialog. Its state lives outside the document, so a draft survives if its user must log in again.
 
 import { failedAs } from "../api/gateway.js";
 import { h } from "../dom/element.js";
-import { refresh } from "../dom/live.js";
+import { follow, refresh } from "../dom/live.js";
 import { redraw } from "../dom/redraw.js";
+import { permissionSource } from "../model/access.js";
+import { changesAllowed } from "./changes.js";
 import { announce, notice } from "./notice.js";
 
+/** @import { Range } from "../api/ranges.js" */
 /** @import { Content } from "../dom/element.js" */
 /**
  * @typedef {object} Form
  * @property {string} title
  * @property {Content} body
+ * @property {Range | undefined} [shows] The keys whose data it shows. It closes when the user may no longer read them.
  * @property {boolean} [hasDraft] Whether closing the dialog would lose what the user has typed.
  * @property {Action} [action] Without one, the dialog can only be closed.
  */
@@ -19,6 +23,7 @@ import { announce, notice } from "./notice.js";
  * @property {string} label
  * @property {boolean} [isDangerous]
  * @property {boolean} [isDisabled]
+ * @property {boolean} [needsButton] Enter in a field does not run it.
  * @property {() => Promise<string | Undoable | undefined>} run Returns a confirmation, or undefined to keep the dialog open.
  */
 /** @typedef {{ text: string, undo: (() => void) | undefined }} Undoable */
@@ -26,6 +31,7 @@ import { announce, notice } from "./notice.js";
  * @typedef {object} Dialog
  * @property {() => Form} draw
  * @property {boolean} isBusy
+ * @property {number} round How often an action has kept it open to ask something new, as after a conflict.
  * @property {boolean} [asksToDiscard]
  * @property {string | undefined} [error]
  * @property {HTMLDialogElement} [element]
@@ -36,7 +42,7 @@ let current;
 
 /** @param {() => Form} draw */
 export function openDialog(draw) {
-  current = { draw, isBusy: false };
+  current = { draw, isBusy: false, round: 0 };
   redraw();
 }
 
@@ -50,7 +56,7 @@ export function dismissDialog() {
   else closeDialog();
 }
 
-function closeDialog() {
+export function closeDialog() {
   // Closing the element, unlike removing it, gives the focus back to the button that opened it.
   current?.element?.close();
   current = undefined;
@@ -59,14 +65,25 @@ function closeDialog() {
 export function dialog() {
   const open = current;
   if (!open) return undefined;
-  const { title, body, action, hasDraft } = open.draw();
+  const { title, body, shows, action, hasDraft } = open.draw();
+  if (shows && failedAs(follow(`permission ${JSON.stringify(shows)}`, permissionSource(shows)).error, "denied")) {
+    closeDialog();
+    announce("The dialog was closed, because this user may no longer read its keys.");
+    return undefined;
+  }
+  const { round } = open;
+  const isDisabled = action?.isDisabled || !changesAllowed();
+  const run = () => {
+    // The document may still show the question of an earlier round.
+    if (action && !isDisabled && !open.isBusy && round === open.round) void submit(open, action);
+  };
   const mounted = (/** @type {HTMLElement} */ element) => {
     open.element = /** @type {HTMLDialogElement} */ (element);
     open.element.showModal();
   };
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
-    if (action && !action.isDisabled && !open.isBusy) void submit(open, action);
+    if (!action?.needsButton) run();
   };
   const onclose = () => {
     if (current === open) current = undefined;
@@ -80,36 +97,54 @@ export function dialog() {
     if (event.key === "Escape" && !event.isComposing) oncancel(event);
   };
   const asks = open.asksToDiscard && hasDraft;
-  const close = asks ? "Discard" : action ? "Cancel" : "Close";
+  const close = h(
+    "button",
+    { type: "button", onclick: once(asks ? closeDialog : dismissDialog) },
+    asks ? "Discard" : action ? "Cancel" : "Close",
+  );
   const confirm =
     action &&
     h(
       `button.${action.isDangerous ? "danger" : "primary"}`,
-      { disabled: action.isDisabled, "aria-busy": String(open.isBusy), onclick: ignoreRepeat },
+      {
+        type: action.needsButton && "button",
+        disabled: isDisabled,
+        "aria-busy": String(open.isBusy),
+        onclick: once(run),
+      },
       action.label,
     );
+  // Each round has new buttons. The focus leaves them, so a second key press does not answer the new question.
+  const keepFocus = () => open.element?.contains(document.activeElement) || open.element?.focus();
   return h(
     "dialog",
     { mounted, onclose, oncancel, onkeydown, "aria-labelledby": "dialog-title" },
     h(
       "form",
-      { onsubmit, onkeydown: ignoreRepeat },
+      { onsubmit, onkeydown: ignoreHeldEnter },
       h("h2", { id: "dialog-title" }, title),
       body,
       open.error && notice("bad", open.error),
       asks && notice("bad", "Your changes are not saved. Discard them?"),
-      h("div.actions", h("button", { type: "button", onclick: closeDialog }, close), confirm),
+      h("div.actions", { key: `${round}`, mounted: keepFocus }, close, confirm),
     ),
   );
 }
 
 /**
- * After a conflict, the button overwrites what the user has not seen yet. So a double click or a held key counts once.
- * @param {MouseEvent | KeyboardEvent} event
+ * A button may have another meaning after its first click, so a double click counts once.
+ * @param {() => void} act
  */
-function ignoreRepeat(event) {
-  const isHeld = event instanceof KeyboardEvent && event.repeat && event.key === "Enter";
-  if (event.detail > 1 || (isHeld && !(event.target instanceof HTMLTextAreaElement))) event.preventDefault();
+function once(act) {
+  return (/** @type {MouseEvent & { currentTarget: HTMLButtonElement }} */ event) => {
+    if (event.detail > 1) event.preventDefault();
+    else if (event.currentTarget.type === "button") act();
+  };
+}
+
+/** @param {KeyboardEvent} event */
+function ignoreHeldEnter(event) {
+  if (event.repeat && event.key === "Enter" && !(event.target instanceof HTMLTextAreaElement)) event.preventDefault();
 }
 
 /**
@@ -120,7 +155,8 @@ async function submit(open, action) {
   [open.isBusy, open.error] = [true, undefined];
   try {
     const confirmation = await action.run();
-    if (confirmation !== undefined) {
+    if (confirmation === undefined) open.round++;
+    else {
       if (current === open) closeDialog();
       if (typeof confirmation === "string") announce(confirmation);
       else announce(confirmation.text, confirmation.undo);

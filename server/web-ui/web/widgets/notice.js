@@ -3,6 +3,7 @@
 import { failedAs } from "../api/gateway.js";
 import { h } from "../dom/element.js";
 import { redraw } from "../dom/redraw.js";
+import { changeButton } from "./changes.js";
 import { icon } from "./icon.js";
 
 /** @import { Content } from "../dom/element.js" */
@@ -77,7 +78,7 @@ export function failure(error) {
 /**
  * Confirms an action for a few seconds.
  * @param {string} text
- * @param {() => void} [undo] Is offered as a button.
+ * @param {() => void} [undo] Is offered as a button while changes are allowed.
  */
 export function announce(text, undo) {
   clearTimeout(toast?.timer);
@@ -93,6 +94,6 @@ export function announce(text, undo) {
 }
 
 export function announcements() {
-  const undo = toast?.undo && h("button", { onclick: toast.undo }, "Undo");
+  const undo = toast?.undo && changeButton("Undo", toast.undo);
   return h("div.toasts", { "aria-live": "polite" }, toast && h("p", toast.text, undo));
 }

@@ -1,6 +1,7 @@
 // The dialogs that write a key. A write applies only to the revision that the dialog shows. If the key has changed,
 // the dialog shows the new value, and the user decides again.
 
+import { keyRange } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { href } from "../../dom/route.js";
 import { fromPrintable, fromText, printable, toText } from "../../formats/bytes.js";
@@ -74,13 +75,17 @@ export function openEditor(key, shown) {
     if (!shown) location.hash = href("keys", { key: printable(target) });
     return `Saved ${name}.`;
   };
+  /** The difference is computed once for each such object. */
+  let proposed = { key, value: "" };
   const mounted = (/** @type {HTMLElement} */ input) =>
     /** @type {HTMLInputElement} */ (input).setSelectionRange(name.length, name.length);
   openDialog(() => {
     const { value } = draft;
+    if (value !== undefined && value !== proposed.value) proposed = { key: fromPrintable(name), value };
     const literal = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
     return {
       title: shown ? `Edit ${name}` : "New key",
+      shows: shown || write.base ? keyRange(fromPrintable(name)) : undefined,
       hasDraft: value !== (shown?.value ?? "") || name !== printable(key),
       body: [
         !shown &&
@@ -99,7 +104,7 @@ export function openEditor(key, shown) {
         write.hasConflict
           ? value !== undefined && [
               h("p", "Saving now would change their value like this:"),
-              differenceBlock(write.base, { key, value }),
+              differenceBlock(write.base, proposed),
             ]
           : h("p.footnote", condition(shown)),
       ],
@@ -151,6 +156,7 @@ export function confirmRestore(earlier, shown) {
     (await write.apply(key, value)) ? `Restored the value of revision ${modRevision}.` : undefined;
   openDialog(() => ({
     title: `Restore revision ${modRevision} of ${printable(key)}`,
+    shows: keyRange(key),
     body: [
       warnings(write),
       h("p", "The earlier value is written as a new version:"),
@@ -173,7 +179,8 @@ function condition(base) {
  */
 function actionOf({ hasConflict, base }, usual) {
   if (!hasConflict) return { label: usual };
-  return { label: base ? `Overwrite revision ${base.modRevision}` : "Create it again", isDangerous: true };
+  const label = base ? `Overwrite revision ${base.modRevision}` : "Create it again";
+  return { label, isDangerous: true, needsButton: true };
 }
 
 /** @param {Write} write */
