@@ -20,10 +20,10 @@ const conflict = (...kvs) => Response.json({ responses: [{ response_range: { kvs
 test("a conflict warns if the value would get another lease", async () => {
   for (const { lease, now, expected } of [
     { lease: 10n, now: [{ key: "", lease: "10" }], expected: /^undefined$/ },
-    { lease: 10n, now: [{ key: "", lease: "11" }], expected: /now has the lease b/ },
-    { lease: 0n, now: [{ key: "", lease: "11" }], expected: /now has the lease b/ },
-    { lease: 10n, now: [{ key: "" }], expected: /had the lease a/ },
-    { lease: 10n, now: [], expected: /had the lease a/ },
+    { lease: 10n, now: [{ key: "", lease: "11" }], expected: /now has the lease 0{15}b/ },
+    { lease: 0n, now: [{ key: "", lease: "11" }], expected: /now has the lease 0{15}b/ },
+    { lease: 10n, now: [{ key: "" }], expected: /had the lease 0{15}a/ },
+    { lease: 10n, now: [], expected: /had the lease 0{15}a/ },
   ]) {
     const write = new Write(shown(lease));
     responses.push(conflict(...now));

@@ -14,6 +14,7 @@ test("a client gets its lock when the last older rival leaves", () => {
     key,
     createRevision,
     revision,
+    index: 0,
     isDeleted: true,
     lease: 1n,
     author: undefined,

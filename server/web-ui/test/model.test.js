@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { END, merged, prefixRange, within } from "../web/api/ranges.js";
-import { registrations, servicesOf } from "../web/model/services.js";
+import { REGISTRATIONS, servicesOf } from "../web/model/services.js";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
 const { CONTENDERS, lockOf } = await import("../web/model/locks.js");
@@ -55,7 +55,7 @@ test("an undo on etcd skips a key that the revision did not change", () => {
 });
 
 test("marks are read although they have no lease, and failures are listed first", () => {
-  const { mayBe, decode } = registrations(false);
+  const { mayBe, decode } = REGISTRATIONS;
   for (const key of ["s/b:1#maintenance", "s/#maintenance/a", "s#failing/b:1#parked-b"]) assert.ok(mayBe(key, 0n), key);
   const keys = [
     stored("a/a:1", 1n, { Addr: "a:1" }),

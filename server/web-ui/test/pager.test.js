@@ -57,7 +57,7 @@ test("a scan finds each key once, without counting the whole rest for each page"
 
 test("a directory is listed without reading the keys of its subdirectories", async () => {
   Object.assign(cost, { counted: 0, sent: 0 });
-  const { children, rest } = await list([ALL_KEYS], "app/", () => 100);
+  const { children, rest } = await list([ALL_KEYS], "app/", "", () => 100);
   const directories = Array.from({ length: DIRECTORIES }, (_, index) => [`app/${padded(index)}/`, KEYS_PER_DIRECTORY]);
   assert.deepEqual(
     children.map((child) => [child.path, child.keys]),
@@ -68,6 +68,6 @@ test("a directory is listed without reading the keys of its subdirectories", asy
 });
 
 test("a directory counts only the keys that the user may read", async () => {
-  const { children } = await list([prefixRange("app/0001/00"), prefixRange("app/0002/")], "", () => 100);
+  const { children } = await list([prefixRange("app/0001/00"), prefixRange("app/0002/")], "", "", () => 100);
   assert.deepEqual(children, [{ path: "app/", isDirectory: true, keys: 100 + KEYS_PER_DIRECTORY }]);
 });

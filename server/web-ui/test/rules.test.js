@@ -4,14 +4,16 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { mock, test } from "node:test";
 
-import { hostMarksOf, registrations, servicesOf } from "../web/model/services.js";
+import { ALL_KEYS, decodeRange } from "../web/api/ranges.js";
+import { hostMarksOf, REGISTRATIONS, servicesOf } from "../web/model/services.js";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
 const { writeAllIfUnchanged } = await import("../web/api/kv.js");
 const { DEFAULT_GRACE_TTLS, readTtl, takeAway } = await import("../web/model/handover.js");
-const { readJob } = await import("../web/model/jobs.js");
+const { readJob, standingOf } = await import("../web/model/jobs.js");
 const { addUp, leasesOf } = await import("../web/model/load.js");
 const { CONTENDERS, lockOf, queuesOf } = await import("../web/model/locks.js");
+const { mirrorSource, selected } = await import("../web/model/mirror.js");
 const { stepOf } = await import("../web/model/undo.js");
 
 /** @param {string} path @returns {any[]} */
@@ -29,6 +31,37 @@ mock.method(globalThis, "fetch", async (/** @type {string} */ url, /** @type {{ 
   const response = serve(url.replace("../v3/", ""), JSON.parse(body));
   return Response.json(response, { status: "message" in response ? 400 : 200 });
 });
+
+/**
+ * Searches a store with these keys, as a view does.
+ * @template T
+ * @param {ReturnType<typeof stored>[]} entries
+ * @param {string} prefix
+ * @param {import("../web/model/mirror.js").Kind<T>} kind
+ */
+async function find(entries, prefix, kind) {
+  const read = (/** @type {object} */ request) => {
+    const { start, end } = decodeRange(request);
+    const kvs = entries
+      .filter(({ key }) => start <= key && key < end)
+      .map((it) => ({
+        key: btoa(it.key),
+        value: btoa(it.value),
+        lease: `${it.lease}`,
+        version: 1,
+        create_revision: `${it.createRevision}`,
+        mod_revision: `${it.modRevision}`,
+      }));
+    return { kvs, count: kvs.length };
+  };
+  serve = (path, request) =>
+    path === "kv/range"
+      ? read(request)
+      : { responses: request.success?.map((/** @type {any} */ op) => ({ response_range: read(op.request_range) })) };
+  const feed = { signal: new AbortController().signal, previous: undefined, publish() {} };
+  const mirror = await mirrorSource([ALL_KEYS], prefix, kind).load(feed);
+  return { all: mirror.entries, items: selected(mirror, prefix, kind) };
+}
 
 test("an undo is planned and written as by keystead undo", async () => {
   for (const row of table("tools/history/tests/undo.json")) {
@@ -69,18 +102,12 @@ test("a lock is taken away as by the Rust client", async () => {
   }
 });
 
-test("locks are listed as by the Rust client", () => {
-  for (const { name, keys, locks } of table("client/tests/locks.json")) {
+test("locks are listed as by the Rust client", async () => {
+  for (const { name, keys, prefix = "", locks } of table("client/tests/locks.json")) {
     const entries = [...keys].map(([key, lease, value], at) => stored(key, value, at + 1, BigInt(`0x${lease}`)));
-    const all = entries.flatMap((it) => (CONTENDERS.mayBe(it.key, it.lease) && CONTENDERS.decode(it)) || []);
-    for (const { entry } of all) assert.ok(CONTENDERS.mayBe(entry.key), `${entry.key} is found without its lease`);
-    const listed = queuesOf(all).map(([name, queue]) => {
-      const { holders, waiters, obstacles } = lockOf(
-        name,
-        queue,
-        entries,
-        new Map(all.map((it) => [it.entry.key, it])),
-      );
+    const { all, items } = await find(entries, prefix, CONTENDERS);
+    const listed = queuesOf(items).map(([name, queue]) => {
+      const { holders, waiters, obstacles } = lockOf(name, queue, entries, all);
       const tokens = [holders, waiters].map((clients) => `[${clients.map(({ entry }) => entry.createRevision)}]`);
       return [name, ...tokens, ...obstacles.map(({ key }) => key)].join(" ");
     });
@@ -88,9 +115,10 @@ test("locks are listed as by the Rust client", () => {
   }
 });
 
-test("services are listed as by the Rust client", () => {
+test("services are listed as by the Rust client", async () => {
   for (const { name, keys, listed } of table("client/tests/services.json")) {
-    const all = [...keys].flatMap(([key, value], at) => registrations(true).decode(stored(key, value, at + 1)) ?? []);
+    const entries = [...keys].map(([key, value], at) => stored(key, value, at + 1));
+    const { items: all } = await find(entries, "", REGISTRATIONS);
     const endpoints = servicesOf(all).flatMap((service) => service.endpoints);
     const lines = endpoints.map(({ service, address, failure, inMaintenance, metadata }) => {
       const state = inMaintenance ? "maintenance" : failure ? "failing" : "healthy";
@@ -101,14 +129,24 @@ test("services are listed as by the Rust client", () => {
   }
 });
 
+/** @param {import("../web/model/jobs.js").Job} job @param {number} nowSecs */
+function describeJob(job, nowSecs) {
+  const { result } = job;
+  const { newest, dueSecs, isOverdue } = standingOf(job, nowSecs);
+  const state = result ? `exit ${result.exitCode} after ${result.tookSecs} s: ${result.output}` : job.state;
+  return [
+    `${job.process.host} ${job.cron ?? `every ${job.everySecs}`}: ${state}`,
+    ...job.skippedSecs.map((tick) => `skipped ${tick}`),
+    ...(newest ? [`newest ${newest.tickSecs} ${newest.hasFailed ? "failed" : "succeeded"}`] : []),
+    `${isOverdue ? "overdue" : "due"} ${dueSecs}`,
+  ].join(", ");
+}
+
 test("jobs are listed as by the Rust client", async () => {
-  for (const { record, alive, listed } of table("client/tests/jobs.json")) {
+  for (const { record, alive, now = 0, listed } of table("client/tests/jobs.json")) {
     serve = () => ({ TTL: alive ? 1 : -1 });
     const job = await readJob(stored("k", record, 1), "", true, new AbortController().signal);
-    const { result, skippedSecs = [] } = job ?? {};
-    const state = result ? `exit ${result.exitCode} after ${result.tookSecs} s: ${result.output}` : job?.state;
-    const line = job && `${job.process.host} ${job.cron ?? `every ${job.everySecs}`}: ${state}`;
-    assert.equal(line ? [line, ...skippedSecs].join(", skipped ") : null, listed);
+    assert.equal(job ? describeJob(job, now) : null, listed);
   }
 });
 

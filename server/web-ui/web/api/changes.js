@@ -16,6 +16,7 @@ import { encodeRange } from "./ranges.js";
 /**
  * @typedef {object} Change
  * @property {bigint} revision
+ * @property {number} index Its place among the changes of the revision.
  * @property {Bytes} key
  * @property {boolean} isDeleted
  * @property {bigint} createRevision Of the version that was written or deleted.
@@ -26,7 +27,7 @@ import { encodeRange } from "./ranges.js";
 /**
  * The newest changes come first. Undefined if the server does not have the call.
  * @param {Range} range
- * @param {{ limit: number, min_revision?: bigint, before_revision?: bigint }} options
+ * @param {{ limit: number, min_revision?: bigint, before_revision?: bigint, before_index?: bigint }} options
  * @param {AbortSignal} signal
  */
 export async function readChanges(range, options, signal) {
@@ -46,9 +47,10 @@ export async function readChanges(range, options, signal) {
  * @param {wire.Change} change
  * @returns {Change}
  */
-function decodeChange({ revision, key, deleted = false, create_revision, lease, author }) {
+function decodeChange({ revision, index = 0, key, deleted = false, create_revision, lease, author }) {
   return {
     revision: BigInt(revision),
+    index,
     key: atob(key),
     isDeleted: deleted,
     createRevision: BigInt(create_revision ?? 0),

@@ -80,6 +80,7 @@ export interface Usage {
 
 export interface Change {
   revision: string;
+  index?: number;
   key: string;
   deleted?: boolean;
   create_revision?: string;
@@ -98,7 +99,7 @@ export interface Responses {
   "kv/txn": {
     header?: Header;
     succeeded?: boolean;
-    responses?: { response_range?: RangeResponse }[];
+    responses?: { response_range?: RangeResponse; response_delete_range?: { deleted?: string } }[];
   };
   "keystead/history/changes": {
     changes?: Change[];

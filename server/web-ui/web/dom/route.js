@@ -22,6 +22,15 @@ export function bytesParameter(name) {
 }
 
 /**
+ * A parameter that holds a positive number, such as a revision. 0 if it is missing or invalid.
+ * @param {string} name
+ */
+export function numberParameter(name) {
+  const digits = route().query[name] ?? "";
+  return /^[1-9]\d{0,17}$/.test(digits) ? BigInt(digits) : 0n;
+}
+
+/**
  * @param {string} view
  * @param {Query} query
  */

@@ -79,9 +79,17 @@ export function duration(seconds) {
 }
 
 /**
- * The id of a member or a lease, as the command line prints it.
+ * The id of a member as the command line prints it, or of a lease as a lock's key has it.
  * @param {bigint} id
  */
 export function hexId(id) {
   return BigInt.asUintN(64, id).toString(16);
+}
+
+/**
+ * The id of a lease, as the command line prints it.
+ * @param {bigint} id
+ */
+export function leaseId(id) {
+  return hexId(id).padStart(16, "0");
 }

@@ -1,4 +1,4 @@
-// The newest changes below a prefix, and since when a client holds its lock.
+// The changes below a prefix, and since when a client holds its lock.
 
 import { readChanges } from "../api/changes.js";
 import { callEach } from "../api/gateway.js";
@@ -14,12 +14,12 @@ import { watch } from "../api/watch.js";
  * @typedef {object} Changes
  * @property {Change[]} changes The newest comes first.
  * @property {boolean} more
- * @property {boolean} isCompacted
+ * @property {bigint} compacted The oldest revision that can be read.
  * @property {"stored" | "disabled" | "unsupported"} authors
  * @property {bigint} revision
  */
 
-/** The changes of a prefix that the web UI lists, and those of a lock that it searches. */
+/** The changes of a prefix on one page, and those of a lock that it searches. */
 const LISTED = 100;
 
 /** Nothing changes by waiting: an etcd stays one, and so does the time at which a client got its lock. */
@@ -28,21 +28,26 @@ const RARELY_MS = 60_000;
 /**
  * @param {Range[]} readable
  * @param {Bytes} prefix
+ * @param {{ before_revision: bigint, before_index: bigint }} page The change before which it begins; 0 for the newest.
  * @returns {Source<Changes>}
  */
-export function changesSource(readable, prefix) {
+export function changesSource(readable, prefix, page) {
   const ranges = within(readable, prefixRange(prefix));
   return {
     async load({ signal }) {
-      const responses = await callEach(ranges, (range) => readChanges(range, { limit: LISTED }, signal));
+      const responses = await callEach(ranges, (range) => readChanges(range, { limit: LISTED, ...page }, signal));
       const listings = responses.filter((listing) => listing !== undefined);
       const changes = listings.flatMap((it) => it.changes);
-      changes.sort((a, b) => ascending(b.revision, a.revision) || ascending(a.key, b.key));
+      changes.sort((a, b) => ascending(b.revision, a.revision) || b.index - a.index);
       const isEnabled = listings.every((it) => it.isEnabled);
       return {
         changes: changes.slice(0, LISTED),
         more: changes.length > LISTED || listings.some((it) => it.more),
-        isCompacted: listings.some((it) => it.compacted > 1n),
+        compacted:
+          listings
+            .map((it) => it.compacted)
+            .sort(ascending)
+            .at(-1) ?? 0n,
         authors: listings.length < responses.length ? "unsupported" : isEnabled ? "stored" : "disabled",
         revision: listings.map((it) => it.revision).sort(ascending)[0] ?? 0n,
       };

@@ -18,9 +18,10 @@ import { replay, watch } from "../api/watch.js";
  * @property {Version[]} versions The newest comes first. A deletion has version 0.
  * @property {"more" | "limit" | "created" | "compacted" | "beginning"} end What is before the oldest one.
  * @property {bigint} revision
+ * @property {bigint} [compacted] The oldest revision that can be read, if the server reports it.
  */
 
-/** The most history that the web UI holds. */
+/** The most history on one page. */
 const KEPT = { versions: 200, bytes: 16 * 1024 * 1024 };
 
 /**
@@ -38,17 +39,18 @@ export function keySource(key, at = 0n) {
 /**
  * The newest versions. On etcd, only those since the key was last created.
  * @param {Bytes} key
+ * @param {bigint} before Only versions before this revision, unless it is 0.
  * @param {() => number} wanted How many versions to read.
  * @returns {Source<History>}
  */
-export function historySource(key, wanted) {
+export function historySource(key, before, wanted) {
   return {
     async load({ signal, previous }) {
-      const listed = await listVersions(key, wanted(), previous?.versions ?? [], signal);
+      const listed = await listVersions(key, before, wanted(), previous?.versions ?? [], signal);
       if (listed) return listed;
       const known = (/** @type {bigint} */ created, /** @type {bigint} */ version) =>
         previous?.versions.find((entry) => entry.createRevision === created && entry.version === version);
-      const { entry, revision } = await readKey(key, signal);
+      const { entry, revision } = await readKey(key, signal, before && before - 1n);
       const versions = [];
       let next = entry && (known(entry.createRevision, entry.version) ?? entry);
       while (next) {
@@ -70,13 +72,14 @@ export function historySource(key, wanted) {
 /**
  * Undefined if the server cannot list changes.
  * @param {Bytes} key
+ * @param {bigint} before
  * @param {number} wanted
  * @param {Version[]} known Need not be read again.
  * @param {AbortSignal} signal
  * @returns {Promise<History | undefined>}
  */
-async function listVersions(key, wanted, known, signal) {
-  const listing = await readChanges(keyRange(key), { limit: wanted + 1 }, signal);
+async function listVersions(key, before, wanted, known, signal) {
+  const listing = await readChanges(keyRange(key), { limit: wanted + 1, before_revision: before }, signal);
   if (!listing) return undefined;
   const { changes, more, compacted, revision } = listing;
   /** @type {Version[]} */
@@ -92,15 +95,16 @@ async function listVersions(key, wanted, known, signal) {
     versions.push({ ...entry, author });
     if (isTooMuch(versions)) return { versions, end: "limit", revision };
   }
-  return { versions, end: more ? "more" : compacted > 1n ? "compacted" : "beginning", revision };
+  return { versions, end: more ? "more" : compacted > 1n ? "compacted" : "beginning", revision, compacted };
 }
 
 /**
  * All versions that the store still has, and the deletions between them.
  * @param {Bytes} key
+ * @param {bigint} before Only versions before this revision, unless it is 0.
  * @returns {Source<History>}
  */
-export function fullHistorySource(key) {
+export function fullHistorySource(key, before) {
   return {
     async load({ signal, previous }) {
       const { revision } = await readKey(key, signal);
@@ -108,6 +112,7 @@ export function fullHistorySource(key) {
       const history = { versions: [...(previous?.versions ?? [])], end: previous?.end ?? "beginning", revision };
       const add = (/** @type {KeyValue | undefined} */ change) => {
         if (!change || change.modRevision <= (history.versions[0]?.modRevision ?? 0n)) return;
+        if (before && change.modRevision >= before) return;
         history.versions.unshift(change);
         while (isTooMuch(history.versions)) {
           history.versions.pop();

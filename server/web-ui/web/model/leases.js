@@ -3,6 +3,7 @@
 import { call, callEach, ignore } from "../api/gateway.js";
 import { Pager } from "../api/pager.js";
 import { ascending } from "../api/ranges.js";
+import { hexId, leaseId } from "../formats/units.js";
 import { groupBy } from "./group.js";
 import { listsLeasesOfKeys, reachesLeader } from "./status.js";
 
@@ -23,6 +24,8 @@ export const LEASES_PER_PAGE = 25;
 export const MAX_EXAMINED_KEYS = 4000;
 
 const POLL_MS = 3000;
+
+const ID_DIGITS = 16;
 
 /** @param {AbortSignal} signal */
 export async function listLeases(signal) {
@@ -48,16 +51,24 @@ export async function readLease(id, signal) {
 
 /**
  * @param {Range[]} readable
+ * @param {string} digits The beginning of the wanted ids, in hexadecimal or decimal. Empty for all.
  * @param {number} page Counts from 0. A number beyond the last page selects the last page.
  * @returns {Source<{ leases: Lease[], total: number, page: number, isAll: boolean, hasTimes: boolean }>}
  */
-export function leasePageSource(readable, page) {
+export function leasePageSource(readable, digits, page) {
   return {
     async load({ signal }) {
       const hasTimes = await reachesLeader(signal);
+      const exact = hasTimes ? await callEach(idsSpelled(digits), (id) => readLease(id, signal)) : [];
+      const named = exact.filter((lease) => lease !== undefined);
+      // A link has the whole id, and needs no list of all leases.
+      if (named.length > 0 && digits.length >= ID_DIGITS) {
+        return { leases: named, total: named.length, page: 0, isAll: true, hasTimes };
+      }
       const all = hasTimes ? await listLeases(signal).catch(ignore("denied")) : undefined;
       const ofKeys = all ? [] : await leasesOfKeys(readable, signal);
-      const ids = all ?? ofKeys.map(({ id }) => id);
+      const listed = (all ?? ofKeys.map(({ id }) => id)).filter((id) => beginsWith(id, digits));
+      const ids = [...new Set([...named.map(({ id }) => id), ...listed])];
       const shown = Math.max(0, Math.min(page, Math.ceil(ids.length / LEASES_PER_PAGE) - 1));
       const wanted = ids.slice(shown * LEASES_PER_PAGE, (shown + 1) * LEASES_PER_PAGE);
       const leases = hasTimes
@@ -76,6 +87,24 @@ export function leasePageSource(readable, page) {
 }
 
 /**
+ * The ids that are written with exactly these digits. `-w json` prints them in decimal.
+ * @param {string} digits
+ */
+function idsSpelled(digits) {
+  const hexadecimal = /^[0-9a-f]{1,16}$/.test(digits) ? [BigInt.asIntN(64, BigInt(`0x${digits}`))] : [];
+  const decimal = /^-?\d+$/.test(digits) ? [BigInt(digits)] : [];
+  return [...new Set([...hexadecimal, ...decimal])].filter((id) => id !== 0n && id === BigInt.asIntN(64, id));
+}
+
+/**
+ * @param {bigint} id
+ * @param {string} digits
+ */
+function beginsWith(id, digits) {
+  return digits === "" || [leaseId(id), hexId(id), `${id}`].some((spelling) => spelling.startsWith(digits));
+}
+
+/**
  * The server lists leases only with a leader, and only for a user who may read the keys of all of them.
  * @param {Range[]} readable
  * @param {AbortSignal} signal
@@ -91,16 +120,4 @@ async function leasesOfKeys(readable, signal) {
   const leased = entries.filter(({ lease }) => lease !== 0n);
   const groups = [...groupBy(leased, ({ lease }) => lease)].sort(([a], [b]) => ascending(a, b));
   return groups.map(([id, own]) => ({ id, time: undefined, keys: own.map(({ key }) => key) }));
-}
-
-/**
- * @param {bigint} id
- * @returns {Source<{ lease?: Lease | undefined, isKnown: boolean }>}
- */
-export function leaseSource(id) {
-  return {
-    load: async ({ signal }) =>
-      (await reachesLeader(signal)) ? { lease: await readLease(id, signal), isKnown: true } : { isKnown: false },
-    outdated: POLL_MS,
-  };
 }

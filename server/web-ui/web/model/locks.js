@@ -56,6 +56,8 @@ export const CONTENDERS = {
     lease === undefined
       ? ENDS_WITH_NUMBER.test(key)
       : lease !== 0n && (isNamedByLease(key, lease) || isHandoverLease(lease) || GO_READER_OR_WRITER.test(key)),
+  isGuess: false,
+  groupOf: ({ name }) => `${name}/`,
   decode(entry) {
     if (!isContender(entry)) return undefined;
     const { process, sharing: stated } = decodeValue(entry.value) ?? {};
@@ -66,7 +68,8 @@ export const CONTENDERS = {
     const queue = entry.key.slice(0, entry.key.lastIndexOf("/"));
     const part = sharing === "read" || sharing === "write" ? `/${sharing}` : "";
     if (!queue.endsWith(part)) return undefined;
-    const proposal = process ? "" : printable(entry.value.slice(0, MAX_PROPOSAL_BYTES));
+    const isCut = entry.value.length > MAX_PROPOSAL_BYTES;
+    const proposal = process ? "" : `${printable(entry.value.slice(0, MAX_PROPOSAL_BYTES))}${isCut ? "…" : ""}`;
     return {
       name: queue.slice(0, queue.length - part.length),
       entry: { ...entry, value: "" },

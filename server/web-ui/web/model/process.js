@@ -4,7 +4,7 @@
 /** @typedef {{ host: string, program: string, pid: number, sinceSecs: number }} Process */
 
 /** The end of the year 9999. */
-const MAX_UNIX_SECS = 253_402_300_799;
+export const MAX_UNIX_SECS = 253_402_300_799;
 
 /**
  * @param {number | undefined} value

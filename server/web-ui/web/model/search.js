@@ -1,10 +1,12 @@
 // Searches keys. Those that begin with the text come from one read. The server has no other index, so the rest is a
-// scan, which ends when it has found enough.
+// scan, which ends when it has found enough. A watch from the start of the scan keeps the matches current. If the watch
+// fails, the scan is repeated.
 
 import { countKeys } from "../api/kv.js";
 import { Pager } from "../api/pager.js";
 import { prefixRange, within } from "../api/ranges.js";
 import { watch } from "../api/watch.js";
+import { sleep } from "../dom/live.js";
 import { fromPrintable, printable } from "../formats/bytes.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
@@ -15,19 +17,36 @@ import { fromPrintable, printable } from "../formats/bytes.js";
 /** A search pauses after each such number of matches, and ends at the most. */
 const MATCHES = { step: 100, most: 2000 };
 
+/** A scan is repeated after a pause that is this many times as long as it took. */
+const REST_FACTOR = 2;
+
 export class Search {
   #ranges;
-  #direct;
-  #scan;
+  #directRanges;
   #pattern;
   #inValues;
+  /** @type {{ direct: Pager, all: Pager, startedMs: number } | undefined} */
+  #scan;
+  #restUntilMs = 0;
   /** @type {Set<Bytes>} */
   #found = new Set();
+  /**
+   * The matches of the last scan, which are shown until its repetition has ended.
+   * @type {Set<Bytes> | undefined}
+   */
+  #earlier;
+  /**
+   * The keys that the watch has reported while a page is being read. The page may be older.
+   * @type {Set<Bytes> | undefined}
+   */
+  #overtaken;
   #wanted = MATCHES.step;
   #hasEnough = false;
+  #hasMissedChanges = false;
   examined = 0;
-  /** @type {number | undefined} */
-  total;
+  total = 0;
+  /** At the start of the scan, or 0 before it. */
+  revision = 0n;
 
   /**
    * @param {Range[]} readable
@@ -38,26 +57,31 @@ export class Search {
   constructor(readable, prefix, text, inValues) {
     const bytes = fromPrintable(text);
     this.#ranges = within(readable, prefixRange(prefix));
-    this.#direct = new Pager(
-      within(this.#ranges, prefixRange(bytes.startsWith(prefix) ? bytes : prefix + bytes)),
-      "keys",
-    );
-    this.#scan = new Pager(this.#ranges, inValues ? "values" : "keys");
+    this.#directRanges = within(this.#ranges, prefixRange(bytes.startsWith(prefix) ? bytes : prefix + bytes));
     this.#pattern = patternFor(bytes);
     this.#inValues = inValues;
   }
 
   get matches() {
-    return [...this.#found].slice(0, this.#wanted);
+    return [...(this.#earlier ?? this.#found)].slice(0, this.#wanted);
+  }
+
+  /** Whether the matches that are shown may be out of date. */
+  get isUpdating() {
+    return this.#hasMissedChanges || this.#earlier !== undefined;
   }
 
   /** Whether all matches are shown. */
   get isComplete() {
-    return this.#scan.done && this.#found.size <= this.#wanted;
+    return this.done && this.#scan?.all.done === true && this.#found.size <= this.#wanted;
   }
 
   get done() {
-    return this.#scan.done || this.#hasEnough;
+    return this.#hasScanned && !this.#hasMissedChanges;
+  }
+
+  get #hasScanned() {
+    return this.#scan !== undefined && (this.#scan.all.done || this.#hasEnough);
   }
 
   get canFindMore() {
@@ -71,28 +95,52 @@ export class Search {
 
   /** @param {AbortSignal} signal */
   async step(signal) {
-    const isScanning = this.#direct.done;
-    const entries = await (isScanning ? this.#scan.next(signal) : this.#direct.next(signal, MATCHES.step + 1));
+    const scan = this.#scan;
+    if (!scan || this.#hasScanned) return this.#begin(signal);
+    const isScanning = scan.direct.done;
+    const overtaken = (this.#overtaken = new Set());
+    const entries = await (isScanning ? scan.all.next(signal) : scan.direct.next(signal, MATCHES.step + 1));
+    this.#overtaken = undefined;
     if (isScanning) this.examined += entries.length;
-    for (const entry of entries) this.#examine(entry);
+    for (const entry of entries) if (!overtaken.has(entry.key)) this.#examine(entry);
     this.#hasEnough = this.#found.size > this.#wanted;
+    if (!this.#hasScanned) return;
+    this.#earlier = undefined;
+    this.#restUntilMs = performance.now() + REST_FACTOR * (performance.now() - scan.startedMs);
+  }
+
+  /** @param {AbortSignal} signal */
+  async #begin(signal) {
+    await sleep(this.#restUntilMs - performance.now(), signal);
+    const { total, revision } = await countKeys(this.#ranges, signal);
+    [this.total, this.revision, this.examined] = [total, revision, 0];
+    [this.#earlier, this.#found] = [this.#scan && this.#found, new Set()];
+    [this.#hasEnough, this.#hasMissedChanges] = [false, false];
+    this.#scan = {
+      direct: new Pager(this.#directRanges, "keys"),
+      all: new Pager(this.#ranges, this.#inValues ? "values" : "keys"),
+      startedMs: performance.now(),
+    };
   }
 
   /**
-   * Keeps the matches current while the search runs and after it. It misses the changes during a failure of its watch.
+   * Applies the changes since `revision`. They can be applied again, so a watch that was stopped loses none.
+   * @param {() => void} proceed Is called when the search has become unfinished again.
    * @returns {Source<bigint>}
    */
-  changes() {
+  changes(proceed) {
     return {
-      load: async ({ signal }) => {
-        const { total, revision } = await countKeys(this.#ranges, signal);
-        this.total = total;
-        return revision;
-      },
+      load: async () => this.revision,
       outdated: (revision, { signal, publish }) =>
         watch(this.#ranges, revision, signal, (changes) => {
+          for (const { key } of changes) this.#overtaken?.add(key);
           if (changes.filter((change) => this.#examine(change)).length > 0) publish(revision);
           return false;
+        }).catch((/** @type {unknown} */ error) => {
+          const wasDone = this.done;
+          this.#hasMissedChanges = true;
+          if (wasDone) proceed();
+          throw error;
         }),
     };
   }
@@ -103,7 +151,7 @@ export class Search {
    */
   #examine({ key, value, version }) {
     const isMatch = version > 0n && (this.#pattern.test(key) || (this.#inValues && this.#pattern.test(value)));
-    if (!isMatch) return this.#found.delete(key);
+    if (!isMatch) return [this.#found, this.#earlier].filter((keys) => keys?.delete(key)).length > 0;
     if (this.#found.size <= MATCHES.most) this.#found.add(key);
     return true;
   }

@@ -35,44 +35,41 @@ import { decodeProcess, isUnixSecs } from "./process.js";
 /** How much of an endpoint's metadata is kept. Its key has the rest. */
 const METADATA = { fields: 8, characters: 80 };
 
-/**
- * @param {boolean} readsAll Whether to read each value. Otherwise a key needs a lease, or a port or a mark in its name.
- * @returns {Kind<Registration | HostMark>}
- */
-export function registrations(readsAll) {
-  return {
-    // The events of Kubernetes have leases too, and are many.
-    mayBe: (key, lease) =>
-      readsAll || (!key.startsWith("/registry/") && (lease !== 0n || /:\d+$|#maintenance($|\/)|#parked-/.test(key))),
-    decode({ key, value, modRevision, lease }) {
-      const fields = parseObject(value);
-      const isFailing = fields?.string("Op") === "failing";
-      const isMark = fields?.string("Op") === "maintenance";
-      const address = fields?.string(isFailing || isMark ? "Address" : "Addr");
-      const stored = fields?.string("Reason") ?? "";
-      if (!fields || ((isFailing || isMark) && (fields.string("Reason") === undefined || !fields.has("Since"))))
-        return undefined;
-      if (isMark && !isUnixSecs(fields.number("Since"))) return undefined;
-      if (isMark && address === undefined) return hostMark(key, fields);
-      if (!address) return undefined;
-      const service = serviceOf(key, fromText(address), fields.string("Op"));
-      if (service === undefined) return undefined;
-      const inMaintenance = isMark || (isFailing && fields.get("Maintenance") === true);
-      const reason = isFailing && inMaintenance ? stored.replace(/^in maintenance(: )?/, "") : stored;
-      return {
-        service,
-        address,
-        key,
-        modRevision,
-        lease,
-        metadata: summary(fields.get("Metadata") ?? null),
-        process: decodeProcess(fields.object("Process")),
-        failure: isFailing || isMark ? { reason, sinceSecs: fields.number("Since") } : undefined,
-        inMaintenance,
-      };
-    },
-  };
-}
+/** @type {Kind<Registration | HostMark>} */
+export const REGISTRATIONS = {
+  // The events of Kubernetes have leases too, and are many.
+  mayBe: (key, lease) =>
+    !key.startsWith("/registry/") && (lease !== 0n || /:\d+$|#maintenance($|\/)|#parked-/.test(key)),
+  isGuess: true,
+  groupOf: (item) => ("service" in item ? item.service : item.key),
+  decode({ key, value, modRevision, lease }) {
+    const fields = parseObject(value);
+    const isFailing = fields?.string("Op") === "failing";
+    const isMark = fields?.string("Op") === "maintenance";
+    const address = fields?.string(isFailing || isMark ? "Address" : "Addr");
+    const stored = fields?.string("Reason") ?? "";
+    if (!fields || ((isFailing || isMark) && (fields.string("Reason") === undefined || !fields.has("Since"))))
+      return undefined;
+    if (isMark && !isUnixSecs(fields.number("Since"))) return undefined;
+    if (isMark && address === undefined) return hostMark(key, fields);
+    if (!address) return undefined;
+    const service = serviceOf(key, fromText(address), fields.string("Op"));
+    if (service === undefined) return undefined;
+    const inMaintenance = isMark || (isFailing && fields.get("Maintenance") === true);
+    const reason = isFailing && inMaintenance ? stored.replace(/^in maintenance(: )?/, "") : stored;
+    return {
+      service,
+      address,
+      key,
+      modRevision,
+      lease,
+      metadata: summary(fields.get("Metadata") ?? null),
+      process: decodeProcess(fields.object("Process")),
+      failure: isFailing || isMark ? { reason, sinceSecs: fields.number("Since") } : undefined,
+      inMaintenance,
+    };
+  },
+};
 
 /**
  * @param {Bytes} key
@@ -111,7 +108,9 @@ function summary(metadata) {
     metadata instanceof JsonObject
       ? [...metadata].map(([name, field]) => `${name}: ${inline(field)}`)
       : [inline(metadata)];
-  return parts.slice(0, METADATA.fields).map((part) => part.slice(0, METADATA.characters));
+  const cut = (/** @type {string} */ part) =>
+    part.length > METADATA.characters ? `${part.slice(0, METADATA.characters)}…` : part;
+  return [...parts.slice(0, METADATA.fields).map(cut), ...(parts.length > METADATA.fields ? ["…"] : [])];
 }
 
 /**

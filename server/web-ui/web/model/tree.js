@@ -3,7 +3,7 @@
 
 import { countKeys } from "../api/kv.js";
 import { Pager } from "../api/pager.js";
-import { prefixRange, within } from "../api/ranges.js";
+import { END, prefixRange, within } from "../api/ranges.js";
 import { watch } from "../api/watch.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
@@ -47,11 +47,12 @@ export function directoriesOf(path) {
 /**
  * @param {Range[]} readable
  * @param {Bytes} prefix
+ * @param {Bytes} from The path of the first child to list, or empty.
  * @param {() => number} wanted How many children to list.
  * @returns {Source<Directory>}
  */
-export function directorySource(readable, prefix, wanted) {
-  const ranges = within(readable, prefixRange(prefix));
+export function directorySource(readable, prefix, from, wanted) {
+  const ranges = within(within(readable, prefixRange(prefix)), { start: from, end: END });
   return {
     async load({ signal, previous, publish }) {
       const most = wanted();

@@ -2,7 +2,7 @@
 
 import { failedAs } from "../api/gateway.js";
 import { putIfUnchanged } from "../api/kv.js";
-import { hexId } from "../formats/units.js";
+import { leaseId } from "../formats/units.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
@@ -47,7 +47,7 @@ export class Write {
     const lease = this.base?.lease ?? 0n;
     if (lease === this.#expectedLease) return undefined;
     if (lease !== 0n)
-      return `The key now has the lease ${hexId(lease)}. Your value is deleted when that lease expires.`;
-    return `The key had the lease ${hexId(this.#expectedLease)}. Your value will have no lease, and stays until it is deleted.`;
+      return `The key now has the lease ${leaseId(lease)}. Your value is deleted when that lease expires.`;
+    return `The key had the lease ${leaseId(this.#expectedLease)}. Your value will have no lease, and stays until it is deleted.`;
   }
 }

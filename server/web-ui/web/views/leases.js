@@ -1,10 +1,10 @@
-// Leases with their keys: a page of all of them, or the one that the URL specifies.
+// Leases with their keys: a page of all of them, or of those whose ids begin with the digits in the URL.
 
 import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { href, hrefWith, route } from "../dom/route.js";
-import { count, duration, hexId, number } from "../formats/units.js";
-import { leasePageSource, LEASES_PER_PAGE, leaseSource, MAX_EXAMINED_KEYS } from "../model/leases.js";
+import { count, duration, number } from "../formats/units.js";
+import { leasePageSource, LEASES_PER_PAGE, MAX_EXAMINED_KEYS } from "../model/leases.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink } from "../widgets/links.js";
 import { empty, loaded, notice } from "../widgets/notice.js";
@@ -21,25 +21,37 @@ const NO_TIMES = "Only the leader of the primary cluster knows how long a lease 
 
 /** @param {Access} access */
 export function leasesView({ readable }) {
-  const { id, page } = route().query;
+  const { id = "", page } = route().query;
+  const digits = id.trim().toLowerCase().replace(/^0x/, "");
   return [
     heading(
       "Leases",
       "A key with a lease expires when its client stops renewing the lease.",
       searchField("id", "Find by id"),
     ),
-    id ? oneLease(id.trim()) : allLeases(readable, Math.max(1, Math.trunc(Number(page)) || 1) - 1),
+    /^([0-9a-f]*|-\d+)$/.test(digits)
+      ? leasePage(readable, digits, Math.max(1, Math.trunc(Number(page)) || 1) - 1)
+      : empty("search", "This is not a valid lease id", "Enter an id or its first digits, in hexadecimal or decimal."),
+    digits && h("p", h("a", { href: href("leases") }, "All leases")),
   ];
 }
 
 /**
  * @param {Range[]} readable
+ * @param {string} digits
  * @param {number} wanted
  */
-function allLeases(readable, wanted) {
+function leasePage(readable, digits, wanted) {
   return loaded(
-    follow(`leases ${wanted}`, leasePageSource(readable, wanted)),
+    follow(`leases ${wanted} ${digits}`, leasePageSource(readable, digits, wanted)),
     ({ leases, total, page, isAll, hasTimes }) => {
+      if (total === 0 && isAll && digits) {
+        return empty(
+          "lease",
+          `No lease id begins with ${digits}`,
+          "The lease has expired, was revoked or never existed.",
+        );
+      }
       if (total === 0 && isAll) {
         return empty(
           "lease",
@@ -60,7 +72,7 @@ function allLeases(readable, wanted) {
               ? `This user sees only the leases of the first ${number(MAX_EXAMINED_KEYS)} keys that they may read.`
               : `${NO_TIMES} These are the leases of the first ${number(MAX_EXAMINED_KEYS)} keys.`,
           ),
-        total > 0 && leaseTable(leases, SHOWN_KEYS.inList),
+        total > 0 && leaseTable(leases, digits && total === 1 ? SHOWN_KEYS.alone : SHOWN_KEYS.inList),
         h(
           "nav.actions",
           { "aria-label": "Pages" },
@@ -71,21 +83,6 @@ function allLeases(readable, wanted) {
       ];
     },
   );
-}
-
-/** @param {string} text */
-function oneLease(text) {
-  if (!/^[0-9a-f]{1,16}$/i.test(text))
-    return empty("search", "This is not a valid lease id", "An id has up to 16 hexadecimal digits.");
-  const id = BigInt.asIntN(64, BigInt(`0x${text}`));
-  return [
-    loaded(follow(`lease ${id}`, leaseSource(id)), ({ lease, isKnown }) => {
-      if (!isKnown) return notice("neutral", NO_TIMES);
-      if (lease) return leaseTable([lease], SHOWN_KEYS.alone);
-      return empty("lease", `There is no lease ${hexId(id)}`, "It has expired, was revoked or never existed.");
-    }),
-    h("p", h("a", { href: href("leases") }, "All leases")),
-  ];
 }
 
 /**

@@ -4,22 +4,26 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { bytesParameter } from "../dom/route.js";
 import { printable } from "../formats/bytes.js";
-import { mirrorSource } from "../model/mirror.js";
-import { hostMarksOf, registrations, servicesOf } from "../model/services.js";
+import { mirrorSource, selected } from "../model/mirror.js";
+import { hostMarksOf, REGISTRATIONS, servicesOf } from "../model/services.js";
 import { heading, searchField } from "../widgets/controls.js";
 import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
 import { firstOf, mirrored } from "../widgets/mirrored.js";
-import { badge, empty, limitedView } from "../widgets/notice.js";
+import { badge, empty, limitedView, notice } from "../widgets/notice.js";
 import { blank, table } from "../widgets/table.js";
 
 /** @import { Access } from "../model/access.js" */
 /** @import { HostMark, Registration, Service } from "../model/services.js" */
 
+const ONLY_LIKELY =
+  "There is too much data to read every value, so endpoints without a lease and maintenance marks may be missing. " +
+  "Enter a prefix to find them.";
+
 /** @param {Access} access */
 export function servicesView(access) {
   const { readable, isLimited } = access;
   const prefix = bytesParameter("prefix");
-  const live = follow(`services ${prefix}`, mirrorSource(readable, prefix, registrations(prefix !== "")));
+  const live = follow(`services ${prefix}`, mirrorSource(readable, prefix, REGISTRATIONS));
   return [
     heading(
       "Services",
@@ -27,12 +31,13 @@ export function servicesView(access) {
       searchField("prefix", "Filter by prefix"),
     ),
     limitedView(access, "services"),
-    mirrored(live, ({ entries, covers }) => {
-      const all = [...entries.values()];
+    mirrored(live, (mirror) => {
+      const all = selected(mirror, prefix, REGISTRATIONS);
       const [services, hosts] = [servicesOf(all), hostMarksOf(all)];
       const none = prefix ? "No service has this prefix" : "No service is registered";
-      const title = isLimited ? "This user sees no service" : none;
+      const title = isLimited ? "This user sees no service" : mirror.covers === "all" ? none : "No service was found";
       return [
+        mirror.covers === "likely" && notice("warning", ONLY_LIKELY),
         hosts.length > 0 && hostsCard(hosts),
         services.length > 0
           ? firstOf(services, "service", (shown) => shown.map(card))
@@ -42,8 +47,6 @@ export function servicesView(access) {
               "An instance appears here while it is registered.",
               "keystead register services/api 10.0.0.1:8080",
             ),
-        covers === "leased" &&
-          h("p.footnote", "In a store of this size, endpoints without a lease are found only with a narrow prefix."),
       ];
     }),
   ];

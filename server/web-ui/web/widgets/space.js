@@ -63,7 +63,8 @@ export function spaceReport(prefix, { isDone, total, children, measuredMs, usedB
     h(
       "p.footnote",
       otherBytes > 0 && `The rest takes ${size(otherBytes)}. `,
-      "Sizes include the history: earlier versions and deleted keys, until they are compacted.",
+      "Sizes include the history: earlier versions and deleted keys, until they are compacted. ",
+      "Each version counts with its key, its value and the overhead of its stored row, such as its revisions.",
       ageSecs > FRESH_SECS && ` Measured ${duration(ageSecs)} ago.`,
     ),
   ];

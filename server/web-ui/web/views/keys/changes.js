@@ -3,7 +3,7 @@
 import { prefixRange, within } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { follow } from "../../dom/live.js";
-import { href } from "../../dom/route.js";
+import { href, hrefWith, numberParameter } from "../../dom/route.js";
 import { printable } from "../../formats/bytes.js";
 import { changesSource } from "../../model/changes.js";
 import { authorName, changeTime, deletionName } from "../../widgets/author.js";
@@ -21,8 +21,10 @@ import { confirmUndo } from "./undo.js";
  * @param {Bytes} prefix
  */
 export function changesTab(readable, prefix) {
-  return loaded(follow(`changes ${prefix}`, changesSource(readable, prefix)), (listing) => {
-    const { changes, more, isCompacted, authors } = listing;
+  const page = { before_revision: numberParameter("before"), before_index: numberParameter("index") };
+  const id = `changes ${page.before_revision} ${page.before_index} ${prefix}`;
+  return loaded(follow(id, changesSource(readable, prefix, page)), (listing) => {
+    const { changes, more, compacted, authors } = listing;
     if (authors === "unsupported") {
       const why = "It stores no times and authors. The command line finds the revisions by reading its whole history.";
       return empty("file", "This server cannot list changes", why, "keystead history PREFIX --prefix");
@@ -56,18 +58,39 @@ export function changesTab(readable, prefix) {
             title: "Action",
             type: "action",
             cell: (it) =>
-              it.lease === 0n && changeButton("Undo", () => undo(it), { label: `Undo revision ${it.revision}` }),
+              it.lease === 0n &&
+              it.revision > compacted &&
+              changeButton("Undo", () => undo(it), { label: `Undo revision ${it.revision}` }),
           },
         ]),
-      more
-        ? h("p.footnote", h("code", "keystead history"), " lists older changes.")
-        : h(
-            "p.footnote",
-            changes.length === 0 && "No changes were found. ",
-            isCompacted && "Older history has been compacted.",
-          ),
+      !more &&
+        h(
+          "p.footnote",
+          changes.length === 0 && "No changes were found. ",
+          compacted > 1n && "Older history has been compacted.",
+        ),
+      pageLinks(more ? changes.at(-1) : undefined, page.before_revision > 0n),
     ];
   });
+}
+
+/**
+ * @param {Change | undefined} last The change before which the next page begins, if there is one.
+ * @param {boolean} hasNewer
+ */
+function pageLinks(last, hasNewer) {
+  const link = (/** @type {string} */ text, before = "", index = "") =>
+    h("a.button", { href: hrefWith({ before, index }) }, text);
+  return (
+    (hasNewer || last) &&
+    h(
+      "nav.actions.pages",
+      { "aria-label": "Pages" },
+      hasNewer && link("Newest changes"),
+      last && link("Older changes", `${last.revision}`, `${last.index}`),
+      last && last.index > 0 && link(`Skip the rest of revision ${last.revision}`, `${last.revision}`),
+    )
+  );
 }
 
 /**

@@ -3,7 +3,7 @@
 import { keyRange } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { follow } from "../../dom/live.js";
-import { hrefWith, route } from "../../dom/route.js";
+import { hrefWith, numberParameter, route } from "../../dom/route.js";
 import { number, size } from "../../formats/units.js";
 import { Value } from "../../formats/value.js";
 import { fullHistorySource, historySource } from "../../model/history.js";
@@ -21,33 +21,39 @@ import { confirmUndo } from "./undo.js";
 /** The history grows by this many versions at a time. */
 const STEP = 10;
 
-let wanted = { key: "", versions: STEP };
+let wanted = { page: "", versions: STEP };
 
 /**
  * @param {Bytes} key
  * @param {KeyValue | undefined} current
  */
 export function historyTab(key, current) {
-  if (wanted.key !== key) wanted = { key, versions: STEP };
+  const before = numberParameter("before");
+  const page = `${before} ${key}`;
+  if (wanted.page !== page) wanted = { page, versions: STEP };
   const live = route().query["deleted"]
-    ? follow(`full history ${key}`, fullHistorySource(key))
+    ? follow(`full history ${page}`, fullHistorySource(key, before))
     : follow(
-        `history ${key}`,
-        historySource(key, () => wanted.versions),
+        `history ${page}`,
+        historySource(key, before, () => wanted.versions),
       );
   const showOlder = () => {
     wanted.versions += STEP;
     live.start();
   };
-  return loaded(live, ({ versions, end }) => {
+  return loaded(live, ({ versions, end, compacted = 0n }) => {
     // While there is more, the oldest version is read only for the difference of the one after it.
-    const shown = versions.slice(0, Math.min(wanted.versions, versions.length - Number(end === "more")));
-    const items = shown.map((version, index) => item(version, versions[index + 1], current, index === 0));
+    const available = versions.slice(0, end === "more" || end === "limit" ? -1 : undefined);
+    const shown = available.slice(0, wanted.versions);
+    const items = shown.map((version, index) =>
+      item(version, versions[index + 1], current, index === 0 && !before && version.modRevision > compacted),
+    );
     return [
+      before > 0n && h("div.progress", h("a.button", { href: hrefWith({ before: "" }) }, "Newest versions")),
       h("ol.history", { "aria-label": "History" }, items),
-      shown.length < versions.length
+      end === "more" || shown.length < available.length
         ? h("div.progress", h("button", { onclick: showOlder }, "Show older versions"))
-        : ending(end, versions.length > 0),
+        : ending(end, shown.at(-1), before > 0n),
     ];
   });
 }
@@ -56,13 +62,13 @@ export function historyTab(key, current) {
  * @param {Version} entry
  * @param {KeyValue | undefined} before
  * @param {KeyValue | undefined} current
- * @param {boolean} isNewest Only the newest change can be undone without overwriting another.
+ * @param {boolean} canUndo Only the newest change can be undone without overwriting another, until it is compacted.
  */
-function item(entry, before, current, isNewest) {
+function item(entry, before, current, canUndo) {
   const { key, modRevision, version, lease, author } = entry;
   const made = author && h("p.author", changeTime(author), " by ", authorName(author));
   const undo =
-    isNewest &&
+    canUndo &&
     lease === 0n &&
     changeButton("Undo", () => confirmUndo(keyRange(key), modRevision), { label: `Undo revision ${modRevision}` });
   const properties = { key: `${modRevision}`, "aria-label": `Revision ${modRevision}` };
@@ -96,19 +102,20 @@ function item(entry, before, current, isNewest) {
 
 /**
  * @param {History["end"]} end
- * @param {boolean} hasVersions
+ * @param {Version | undefined} oldest
+ * @param {boolean} hasNewer
  */
-function ending(end, hasVersions) {
+function ending(end, oldest, hasNewer) {
   if (end === "compacted") return h("p.footnote", "Older history has been compacted.");
-  if (end === "limit")
+  if (end === "limit") {
     return h(
-      "p.footnote",
-      "The web UI cannot load more history. ",
-      h("code", "keystead get --rev"),
-      " reads older versions.",
+      "div.progress",
+      h("a.button", { href: hrefWith({ before: `${oldest?.modRevision}` }) }, "Show older versions"),
     );
-  if (end !== "created")
-    return h("p.footnote", hasVersions ? "This is the whole history." : "This key has never existed.");
+  }
+  if (end !== "created") {
+    return h("p.footnote", oldest || hasNewer ? "The history begins here." : "This key has never existed.");
+  }
   const cost = "To find versions from before a deletion, the server must read through its whole history.";
   return h(
     "div.progress",

@@ -2,7 +2,7 @@
 
 import { h } from "../../dom/element.js";
 import { follow } from "../../dom/live.js";
-import { hrefWith, route } from "../../dom/route.js";
+import { hrefWith, numberParameter, route } from "../../dom/route.js";
 import { printable, toText } from "../../formats/bytes.js";
 import { number, size } from "../../formats/units.js";
 import { Value } from "../../formats/value.js";
@@ -20,6 +20,7 @@ import { historyTab } from "./history.js";
 import { pathHeader } from "./path.js";
 
 /** @import { KeyValue } from "../../api/kv.js" */
+/** @import { Live } from "../../dom/live.js" */
 /** @import { Bytes } from "../../formats/bytes.js" */
 
 const FORMAT_TITLES = { text: "Text", json: "JSON", yaml: "YAML", hex: "Hex" };
@@ -28,8 +29,10 @@ const FORMAT_TITLES = { text: "Text", json: "JSON", yaml: "YAML", hex: "Hex" };
 export function keyPanel(key) {
   const live = follow(`key ${key}`, keySource(key));
   const current = live.value?.entry;
-  const { tab = "", revision = "" } = route().query;
-  const at = /^[1-9]\d{0,17}$/.test(revision) ? BigInt(revision) : 0n;
+  const { tab = "" } = route().query;
+  const at = numberParameter("revision");
+  const earlier = at && tab !== "history" ? follow(`earlier ${at} ${key}`, keySource(key, at)) : undefined;
+  const shown = earlier ? earlier.value?.entry : current;
   const actions = current
     ? !at && [
         changeButton("Edit", () => openEditor(key, current)),
@@ -41,12 +44,12 @@ export function keyPanel(key) {
     { key: `key ${key}`, "aria-label": "Key" },
     pathHeader(key, actions),
     loaded(live, () => [
-      current && keyFacts(current),
+      shown && keyFacts(shown),
       choice("tabs", "Parts of the key", "tab", tab, [
         ["", "Value"],
         ["history", "History"],
       ]),
-      tab === "history" ? historyTab(key, current) : at ? earlierValue(key, at) : valueTab(current),
+      tab === "history" ? historyTab(key, current) : earlier ? earlierValue(earlier, at) : valueTab(current),
     ]),
   );
 }
@@ -65,14 +68,14 @@ function keyFacts(entry) {
 }
 
 /**
- * @param {Bytes} key
+ * @param {Live<{ entry: KeyValue | undefined, revision: bigint }>} earlier
  * @param {bigint} at
  */
-function earlierValue(key, at) {
+function earlierValue(earlier, at) {
   const back = h("a", { href: hrefWith({ revision: "" }) }, "Show the current value.");
   return [
     notice("neutral", `This is the key as of revision ${at}. `, back),
-    loaded(follow(`earlier ${at} ${key}`, keySource(key, at)), ({ entry }) => valueTab(entry)),
+    loaded(earlier, ({ entry }) => valueTab(entry)),
   ];
 }
 

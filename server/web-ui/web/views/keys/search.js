@@ -23,7 +23,12 @@ export function searchResults(readable, text, selected) {
   const { prefix, values } = route().query;
   const id = JSON.stringify(["search", text, prefix, values]);
   const task = perform(id, () => new Search(readable, bytesParameter("prefix"), text, Boolean(values)));
-  follow(`changes of ${id}`, task.work.changes());
+  const { revision } = task.work;
+  if (revision)
+    follow(
+      `changes after ${revision} of ${id}`,
+      task.work.changes(() => task.start()),
+    );
   const onchange = () => replaceQuery({ values: values ? "" : "1" });
   const rows = task.work.matches.map((key) => {
     const [before, match, after] = task.work.split(key);
@@ -69,9 +74,12 @@ function progress(task) {
     );
   }
   const onclick = () => (task.isPaused ? task.resume() : task.pause());
+  const text = work.isUpdating
+    ? `${found}, which may be out of date. Searching again…`
+    : `${found} in ${number(work.examined)} keys so far`;
   return h(
     "div.progress",
-    h("p.muted", `${found} in ${number(work.examined)} keys so far`, bar(work.total ? work.examined / work.total : 0)),
+    h("p.muted", text, bar(work.total ? work.examined / work.total : 0)),
     h("button", { onclick }, task.isPaused ? "Continue" : "Stop"),
   );
 }

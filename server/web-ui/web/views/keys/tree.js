@@ -2,9 +2,10 @@
 
 import { h } from "../../dom/element.js";
 import { follow } from "../../dom/live.js";
+import { redraw } from "../../dom/redraw.js";
 import { printable } from "../../formats/bytes.js";
 import { count, number } from "../../formats/units.js";
-import { directorySource, directoriesOf } from "../../model/tree.js";
+import { childOf, directorySource, directoriesOf } from "../../model/tree.js";
 import { icon } from "../../widgets/icon.js";
 import { childHref } from "../../widgets/links.js";
 import { loaded } from "../../widgets/notice.js";
@@ -12,20 +13,27 @@ import { loaded } from "../../widgets/notice.js";
 /** @import { Range } from "../../api/ranges.js" */
 /** @import { Content } from "../../dom/element.js" */
 /** @import { Bytes } from "../../formats/bytes.js" */
-/** @import { Child } from "../../model/tree.js" */
+/** @import { Child, Directory } from "../../model/tree.js" */
+/**
+ * The children that a directory shows.
+ * @typedef {object} Page
+ * @property {Bytes} from The path of the first one, or empty.
+ * @property {number} length
+ * @property {Bytes} [revealed] The last selection that it was checked to include.
+ */
 
-/** A directory shows this many more children at a time, up to the most. */
+/** A directory shows this many more children at a time. After the most, it begins a new page. */
 const CHILDREN = { step: 100, most: 2000 };
 
 /** Opening more directories closes the one that was opened first, which bounds the watches and the rows. */
 const MAX_OPEN_DIRECTORIES = 32;
 
 /**
- * The open directories, with how many children each shows.
- * @type {Map<Bytes, number>}
+ * The open directories.
+ * @type {Map<Bytes, Page>}
  */
 const opened = new Map();
-let topChildren = CHILDREN.step;
+const top = firstPage();
 
 /**
  * The selection whose directories were last opened.
@@ -47,11 +55,16 @@ export function tree(readable, selected) {
   );
 }
 
+/** @returns {Page} */
+function firstPage() {
+  return { from: "", length: CHILDREN.step };
+}
+
 /** @param {Bytes} directory */
 function open(directory) {
-  const shown = opened.get(directory) ?? CHILDREN.step;
+  const page = opened.get(directory) ?? firstPage();
   opened.delete(directory);
-  opened.set(directory, shown);
+  opened.set(directory, page);
   for (const oldest of [...opened.keys()].slice(0, -MAX_OPEN_DIRECTORIES)) opened.delete(oldest);
 }
 
@@ -63,26 +76,47 @@ function open(directory) {
  * @returns {Content}
  */
 function rows(readable, prefix, level, selected) {
-  const wanted = () => opened.get(prefix) ?? topChildren;
-  const live = follow(`directory ${prefix}`, directorySource(readable, prefix, wanted));
+  const page = opened.get(prefix) ?? top;
+  const source = directorySource(readable, prefix, page.from, () => page.length);
+  const live = follow(JSON.stringify(["directory", prefix, page.from]), source);
   const place = { role: "treeitem", "aria-level": level, "--level": level, tabindex: -1 };
-  const showMore = () => {
-    if (prefix) opened.set(prefix, wanted() + CHILDREN.step);
-    else topChildren += CHILDREN.step;
-    live.start();
+  const beginAt = (/** @type {Bytes} */ from) => {
+    Object.assign(page, firstPage(), { from });
+    redraw();
   };
-  return loaded(live, ({ children, rest }) => [
-    children.map((child) => [
-      row(child, prefix, place, selected),
-      child.isDirectory && opened.has(child.path) && rows(readable, child.path, level + 1, selected),
-    ]),
-    rest === "loading" && h("p.loading", "Loading…"),
-    rest === "none" && children.length === 0 && h("p.footnote", "No keys"),
-    rest === "more" &&
-      (wanted() < CHILDREN.most
-        ? h("button.row.more", { ...place, key: prefix, onclick: showMore }, "Show more")
-        : h("p.footnote", "Search to find the other keys.")),
-  ]);
+  return loaded(live, (directory) => {
+    const { children, rest } = directory;
+    if (page.revealed !== selected.path && rest !== "loading") {
+      page.revealed = selected.path;
+      const { path } = childOf(prefix, selected.path);
+      if (path !== prefix && path.startsWith(prefix) && !isOnPage(path, page, directory)) beginAt(path);
+    }
+    const showMore = () => {
+      if (page.length >= CHILDREN.most) return beginAt(children.at(-1)?.path ?? "");
+      page.length += CHILDREN.step;
+      live.start();
+    };
+    const first = { ...place, key: `first ${prefix}`, onclick: () => beginAt(""), mounted: scrollTo };
+    return [
+      page.from && h("button.row.more", first, "Show from the first key"),
+      children.map((child) => [
+        row(child, prefix, place, selected),
+        child.isDirectory && opened.has(child.path) && rows(readable, child.path, level + 1, selected),
+      ]),
+      rest === "loading" && h("p.loading", "Loading…"),
+      rest === "none" && children.length === 0 && h("p.footnote", page.from ? "No later keys" : "No keys"),
+      rest === "more" && h("button.row.more", { ...place, key: `more ${prefix}`, onclick: showMore }, "Show more"),
+    ];
+  });
+}
+
+/**
+ * @param {Bytes} path
+ * @param {Page} page
+ * @param {Directory} directory
+ */
+function isOnPage(path, { from }, { children, rest }) {
+  return path >= from && (rest === "none" || path <= (children.at(-1)?.path ?? ""));
 }
 
 /**
@@ -129,7 +163,8 @@ function row(child, prefix, place, selected) {
  */
 function scrollTo(item) {
   const box = item.parentElement;
-  if (box && item.offsetTop > box.scrollTop + box.clientHeight) box.scrollTop = item.offsetTop - box.clientHeight / 2;
+  if (!box || (item.offsetTop >= box.scrollTop && item.offsetTop <= box.scrollTop + box.clientHeight)) return;
+  box.scrollTop = item.offsetTop - box.clientHeight / 2;
 }
 
 /**
