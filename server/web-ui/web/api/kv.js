@@ -145,7 +145,8 @@ export function deleteIfUnchanged({ key, modRevision }, required) {
 }
 
 /**
- * Deletes a range unless one of its keys was created or changed after `revision`. If it did, returns the revision of the deletion.
+ * Deletes a range unless one of its keys was created or changed after `revision`. Returns undefined if one was.
+ * Otherwise `written` is the revision of the deletion, unless no key was left.
  * @param {Range} range
  * @param {bigint} revision
  */
@@ -154,7 +155,9 @@ export async function deleteRangeIfUnchanged(range, revision) {
     compare: [{ ...encodeRange(range), target: "MOD", result: "LESS", mod_revision: revision + 1n }],
     success: [{ request_delete_range: encodeRange(range) }],
   });
-  return response.succeeded ? BigInt(response.header?.revision ?? 0) : undefined;
+  if (!response.succeeded) return undefined;
+  const deleted = Number(response.responses?.[0]?.response_delete_range?.deleted ?? 0);
+  return { deleted, written: deleted > 0 ? BigInt(response.header?.revision ?? 0) : undefined };
 }
 
 /**

@@ -1,7 +1,7 @@
 // Who loads the cluster: each member reports the counts of its last seconds, and this file adds them up as rates.
 // `tools/top/tests/load.json` tests this file and `keystead top`.
 
-import { failedAs, post } from "../api/gateway.js";
+import { CallError, failedAs, post } from "../api/gateway.js";
 import { session } from "../api/session.js";
 import { basesOf } from "./cluster.js";
 import { STATUS_POLL_MS, STATUS_TIMEOUT_MS } from "./status.js";
@@ -127,11 +127,15 @@ export function leasesOf({ grantedLeases, renewedLeases }) {
 }
 
 /**
- * Closes a client's connections at all its members, and returns their number.
+ * Closes the connections of a row at all its members, and returns their number.
  * @param {Client} client
  */
 export async function disconnect({ name, bases }) {
   const token = session.login?.token;
-  const responses = await Promise.all(bases.map((base) => post(base, "keystead/top/disconnect", name, { token })));
+  const calls = bases.map((base) => post(base, "keystead/top/disconnect", { row: name }, { token }));
+  const responses = await Promise.all(calls).catch((/** @type {unknown} */ error) => {
+    if (!(error instanceof CallError) || error.message !== "a host or a user must be given") throw error;
+    throw new CallError("refused", "a member's release cannot select one row; use `keystead top disconnect`");
+  });
   return responses.reduce((sum, { connections = 0 }) => sum + Number(connections), 0);
 }

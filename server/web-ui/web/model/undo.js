@@ -3,6 +3,7 @@
 
 import { readChanges } from "../api/changes.js";
 import { readKeys, readRange } from "../api/kv.js";
+import { Pager } from "../api/pager.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Range } from "../api/ranges.js" */
@@ -13,10 +14,36 @@ import { readKeys, readRange } from "../api/kv.js";
  * @property {"create" | "update" | "delete" | "later" | "leased"} action The last two leave the key as it is.
  * @property {Bytes | undefined} value What the key was before the revision.
  * @property {bigint} modRevision What it has now; 0 if it does not exist.
+ * @property {bigint} lease What it has now.
  */
 
 /** The web UI undoes a revision in one transaction, and servers allow 128 operations by default. */
 export const MAX_KEYS = 100;
+
+/** Servers allow 1.5 MiB in a request by default, which leaves room for the rest of the transaction. */
+export const MAX_BYTES = 1_500_000;
+
+/**
+ * Whether one transaction can write these keys. It has each key twice, because it compares the revisions.
+ * @param {{ key: Bytes, value: Bytes | undefined }[]} writes
+ */
+export function fitsUndo(writes) {
+  const bytes = writes.reduce((sum, { key, value = "" }) => sum + 2 * key.length + value.length, 0);
+  return writes.length <= MAX_KEYS && bytes <= MAX_BYTES;
+}
+
+/**
+ * The keys that the deletion of a range would take. Undefined if they are too many or too large for an undo.
+ * @param {Range} range
+ * @param {AbortSignal} signal
+ */
+export async function readIfUndoable(range, signal) {
+  const pager = new Pager([range], "values");
+  /** @type {KeyValue[]} */
+  const entries = [];
+  while (!pager.done && fitsUndo(entries)) entries.push(...(await pager.next(signal, MAX_KEYS + 1 - entries.length)));
+  return fitsUndo(entries) ? entries : undefined;
+}
 
 /**
  * The steps for the keys that are not as they were. Undefined if the revision has changed too many.
@@ -59,7 +86,7 @@ export function stepOf(key, before, after, now) {
   // On etcd, the caller also passes keys that the revision did not change.
   if (before && before.modRevision === after?.modRevision) return undefined;
   if (before?.value === now?.value) return undefined;
-  const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n };
+  const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n, lease: now?.lease ?? 0n };
   if (before?.lease || now?.lease) return { ...step, action: "leased" };
   if (now?.value !== after?.value) return { ...step, action: "later" };
   return { ...step, action: !before ? "delete" : now ? "update" : "create" };

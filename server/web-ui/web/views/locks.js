@@ -8,15 +8,14 @@ import { duration } from "../formats/units.js";
 import { heldSinceSource } from "../model/changes.js";
 import { isHandoverLease } from "../model/handover.js";
 import { CONTENDERS, lockOf, oldestKeysSource, queuesOf } from "../model/locks.js";
-import { mirrorSource } from "../model/mirror.js";
+import { mirrorSource, selected } from "../model/mirror.js";
 import { changeButton, changesAllowed } from "../widgets/changes.js";
 import { heading, searchField } from "../widgets/controls.js";
-import { keyLink, leaseLink, processName, relativeTime } from "../widgets/links.js";
+import { contenderName, keyLink, leaseLink, relativeTime } from "../widgets/links.js";
 import { firstOf, mirrored, SHOWN } from "../widgets/mirrored.js";
 import { badge, empty, limitedView, loaded, notice } from "../widgets/notice.js";
 import { blank, table } from "../widgets/table.js";
-import { confirmKeyDeletion } from "./keys/deletion.js";
-import { confirmRelease } from "./release.js";
+import { confirmRelease, confirmRemoval } from "./release.js";
 
 /** @import { KeyValue } from "../api/kv.js" */
 /** @import { Access } from "../model/access.js" */
@@ -30,8 +29,9 @@ export function locksView(access) {
   return [
     heading("Locks and elections", "Who holds each one, and who is next.", searchField("prefix", "Filter by prefix")),
     limitedView(access, "locks"),
-    mirrored(live, ({ entries }) => {
-      const queues = queuesOf(entries.values());
+    mirrored(live, (mirror) => {
+      const { entries } = mirror;
+      const queues = queuesOf(selected(mirror, prefix, CONTENDERS));
       if (queues.length > 0) {
         const names = queues.slice(0, SHOWN).map(([name]) => name);
         return loaded(follow(`oldest keys ${prefix}`, oldestKeysSource(readable, names)), (oldest) =>
@@ -92,7 +92,7 @@ function card({ name, type, holders, waiters, obstacles }) {
         changesAllowed() && {
           title: "Action",
           type: "action",
-          cell: ({ entry, blockers }) => removeButton(entry, blockers),
+          cell: (contender) => removeButton(contender, contender.blockers),
         },
       ]),
     ),
@@ -114,27 +114,21 @@ function heldFor(holder, holders) {
 }
 
 /** @param {Contender} contender */
-function client({ process, proposal, sharing }) {
-  const who = process
-    ? processName(process)
-    : proposal
-      ? h("strong.name", proposal)
-      : h("span.muted", "Unnamed client");
-  return [who, (sharing === "read" || sharing === "write") && [" ", badge("neutral", `${sharing}s`)]];
+function client(contender) {
+  const { sharing } = contender;
+  return [
+    contenderName(contender),
+    (sharing === "read" || sharing === "write") && [" ", badge("neutral", `${sharing}s`)],
+  ];
 }
 
 /**
- * @param {KeyValue} entry
+ * @param {Contender} contender
  * @param {KeyValue[]} blockers None for a holder.
  */
-function removeButton(entry, blockers) {
+function removeButton(contender, blockers) {
   const options = { isDangerous: true };
-  if (blockers.length === 0 && !isHandoverLease(entry.lease)) {
-    return changeButton("Release", () => confirmRelease(entry), options);
-  }
-  const effect =
-    blockers.length > 0
-      ? "The client loses its place in the queue."
-      : "The next client gets its turn at once, although the holder may still be working.";
-  return changeButton("Remove", () => confirmKeyDeletion(entry, effect, blockers), options);
+  return blockers.length === 0 && !isHandoverLease(contender.entry.lease)
+    ? changeButton("Release", () => confirmRelease(contender), options)
+    : changeButton("Remove", () => confirmRemoval(contender, blockers), options);
 }

@@ -1,5 +1,6 @@
 // The busiest clients and keys of all members, and what fills the store.
 
+import { ALL_KEYS } from "../api/ranges.js";
 import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { href, route } from "../dom/route.js";
@@ -108,12 +109,8 @@ function clients({ clients: all, counted }, order, byConnection) {
       { title: "Leases", type: "number", cell: (client) => number(leasesOf(client)) },
       changesAllowed() && { title: "Action", type: "action", cell: disconnectButton },
     ]),
-    h(
-      "p.footnote",
-      `${count(calls, "call")} a second and ${count(connections, "connection")} at ${members}.`,
-      all.length > shown.length &&
-        ` ${count(all.length - shown.length, "quieter row is", "quieter rows are")} not shown.`,
-    ),
+    quieterRows(all.length - shown.length),
+    h("p.footnote", `${count(calls, "call")} a second and ${count(connections, "connection")} at ${members}.`),
   );
 }
 
@@ -145,15 +142,20 @@ function visible(text) {
 /** @param {Client} client */
 function disconnectButton(client) {
   const { host, user, program } = client.name;
-  const which = [user && ` as ${visible(user)}`, program && ` by ${visible(program)}`].join("");
+  const which = [
+    `from ${addressOf(client.name)}`,
+    user ? `as ${visible(user)}` : "without a user",
+    program ? `by ${visible(program)}` : "and without a program's name",
+  ].join(" ");
   const run = async () => `Closed ${count(await disconnect(client), "connection")}.`;
   const confirm = () =>
     openDialog(() => ({
       title: "Disconnect a client",
+      shows: ALL_KEYS,
       body: [
         h(
           "p",
-          `This closes all connections from ${addressOf(client.name)}${which}, and cancels their calls and watches.`,
+          `This closes the connections ${which}, currently ${number(client.connections)}, and cancels their calls and watches.`,
         ),
         h("p.footnote", "Most clients connect again at once. To keep one out, delete its user."),
       ],
@@ -183,7 +185,13 @@ function paths({ paths: all }, order) {
           { title: "Writes", type: "number", cell: ({ writes }) => rate(writes) },
           { title: "Bytes", type: "number", cell: ({ bytes }) => byteRate(bytes) },
         ]),
+    quieterRows(all.length - shown.length),
   );
+}
+
+/** @param {number} hidden */
+function quieterRows(hidden) {
+  return hidden > 0 && h("p.footnote", `${count(hidden, "quieter row is", "quieter rows are")} not shown.`);
 }
 
 /** @param {Path} row */

@@ -2,24 +2,29 @@
 
 import { failedAs } from "../../api/gateway.js";
 import { writeAllIfUnchanged } from "../../api/kv.js";
+import { prefixRange } from "../../api/ranges.js";
 import { h } from "../../dom/element.js";
 import { redraw } from "../../dom/redraw.js";
-import { printable } from "../../formats/bytes.js";
-import { count } from "../../formats/units.js";
-import { MAX_KEYS, planUndo } from "../../model/undo.js";
+import { printable, sharedLength, shellWord } from "../../formats/bytes.js";
+import { count, size } from "../../formats/units.js";
+import { fitsUndo, MAX_BYTES, MAX_KEYS, planUndo } from "../../model/undo.js";
 import { openDialog } from "../../widgets/dialog.js";
 import { badge, notice } from "../../widgets/notice.js";
 import { table } from "../../widgets/table.js";
 
 /** @import { Range } from "../../api/ranges.js" */
+/** @import { Content } from "../../dom/element.js" */
 /** @import { Step } from "../../model/undo.js" */
 
+export const UNDO_LIMIT = `The web UI can undo at most ${MAX_KEYS} keys and ${size(MAX_BYTES)}.`;
+
+/** @type {Record<Step["action"], (step: Step) => Content>} */
 const EFFECTS = {
   create: () => badge("good", "Returns"),
   update: () => badge("good", "Gets its earlier value"),
   delete: () => badge("bad", "Is deleted"),
   later: () => badge("warning", "Stays: changed later"),
-  leased: () => badge("neutral", "Stays: belongs to a lease"),
+  leased: ({ lease }) => badge("neutral", lease ? "Stays: belongs to a lease" : "Stays: its earlier value had a lease"),
 };
 
 /**
@@ -43,7 +48,7 @@ export function confirmUndo(range, revision) {
   openDialog(() => {
     if (!plan) return { title, body: h("p.loading", "Reading the history…") };
     if (failedAs(plan, "compacted")) {
-      const command = h("code", `keystead undo ${revision} --backup URL`);
+      const command = h("code", `${undoCommand(range, revision)} --backup URL`);
       return {
         title,
         body: notice("warning", "The earlier state is compacted. ", command, " reads it from a backup."),
@@ -54,12 +59,11 @@ export function confirmUndo(range, revision) {
       return { title, body, action: { label: "Read again", run: replan } };
     }
     const { steps } = plan;
-    if (!steps) {
-      const command = h("code", `keystead undo ${revision}`);
-      return { title, body: h("p", `The web UI can undo at most ${MAX_KEYS} keys. `, command, " has no such limit.") };
+    const writes = steps?.filter(({ action }) => action !== "later" && action !== "leased") ?? [];
+    if (!steps || !fitsUndo(writes)) {
+      return { title, body: h("p", UNDO_LIMIT, " ", h("code", undoCommand(range, revision)), " has no such limit.") };
     }
     if (steps.length === 0) return { title, body: h("p", "The keys are as they were before this revision.") };
-    const writes = steps.filter(({ action }) => action !== "later" && action !== "leased");
     const keys = count(writes.length, "key");
     const run = async () => {
       if (await writeAllIfUnchanged(writes)) return `Reverted revision ${revision} for ${keys}.`;
@@ -68,15 +72,30 @@ export function confirmUndo(range, revision) {
     };
     return {
       title,
+      shows: range,
       body: [
         hasConflict &&
           notice("bad", h("strong", "Nothing was changed."), " A key was written meanwhile, so all were read again."),
         table("Keys of the revision", steps, ({ key }) => key, [
           { title: "Key", cell: ({ key }) => h("span.name", printable(key)) },
-          { title: "Effect", cell: ({ action }) => EFFECTS[action]() },
+          { title: "Effect", cell: (step) => EFFECTS[step.action](step) },
         ]),
       ],
       action: { label: `Undo for ${keys}`, isDisabled: writes.length === 0, run },
     };
   });
+}
+
+/**
+ * The command that undoes a revision for a range. It takes only a prefix, so for any other range it would reach further
+ * keys, and is a dry run.
+ * @param {Range} range
+ * @param {bigint | "REVISION"} revision
+ */
+export function undoCommand({ start, end }, revision) {
+  const isPrefix = prefixRange(start).end === end;
+  const prefix = isPrefix ? start : start.slice(0, sharedLength(start, end));
+  const within = prefix && `--within${prefix.startsWith("-") ? "=" : " "}${shellWord(prefix)}`;
+  const options = [within, prefix && !prefix.endsWith("/") && "--raw-prefix", !isPrefix && "--dry-run"];
+  return [`keystead undo ${revision}`, ...options].filter(Boolean).join(" ");
 }
