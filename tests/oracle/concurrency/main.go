@@ -10,6 +10,7 @@
 //	concurrency -endpoint URL -register SERVICE                      registers a service endpoint and finds the other client's
 //	concurrency -endpoint URL -resolve SERVICE                       prints the addresses that gRPC's resolver finds
 //	concurrency -endpoint URL -guard                                 writes under a lock until stdin is closed
+//	concurrency -endpoint URL -hold KIND NAME [VALUE]                queues for a lock or registers an endpoint, until it is killed
 //	concurrency -endpoint URL,URL -move                              writes, watches and holds a lock while a standby takes over
 //	concurrency -endpoint URL,URL -renew                             renews a lease while it writes, in each of several clients
 //	concurrency -keep TTL,TTL PROFILE...                             holds locks, and reports those that it loses
@@ -44,6 +45,7 @@ var (
 	followed  = flag.String("resolve", "", "the service whose addresses to print")
 	workers   = flag.Int("workers", 3, "the number of concurrent workers")
 	guarded   = flag.Bool("guard", false, "write under a lock until stdin is closed")
+	heldKind  = flag.String("hold", "", "what to hold: lock, election, read, write, endpoint or permanent-endpoint")
 	moved     = flag.Bool("move", false, "write, watch and hold a lock until stdin is closed")
 	renewed   = flag.Bool("renew", false, "renew a lease while writing")
 	keptTTLs  = flag.String("keep", "", "the TTLs of the locks to hold, in seconds")
@@ -96,6 +98,9 @@ func main() {
 	}
 	if *followed != "" {
 		log.Fatalf("FAIL %v", resolve(*followed))
+	}
+	if *heldKind != "" {
+		log.Fatalf("FAIL %v", hold(*heldKind, flag.Arg(0), flag.Arg(1)))
 	}
 	if *guarded {
 		if err := guard(); err != nil {
