@@ -18,7 +18,7 @@ import { replay, watch } from "../api/watch.js";
  * @property {Version[]} versions The newest comes first. A deletion has version 0.
  * @property {"more" | "limit" | "created" | "compacted" | "beginning"} end What is before the oldest one.
  * @property {bigint} revision
- * @property {bigint} [compacted] The oldest revision that can be read, if the server reports it.
+ * @property {bigint} [compacted] No revision before this one can be read.
  */
 
 /** The most history on one page. */
@@ -61,7 +61,7 @@ export function historySource(key, before, wanted) {
         next =
           known(next.createRevision, next.version - 1n) ??
           (await readKey(key, signal, next.modRevision - 1n).catch(ignore("compacted")))?.entry;
-        if (!next) return { versions, end: "compacted", revision };
+        if (!next) return { versions, end: "compacted", revision, compacted: versions.at(-1)?.modRevision ?? 0n };
       }
       return { versions, end: "created", revision };
     },

@@ -114,7 +114,8 @@ function ending(end, oldest, hasNewer) {
     );
   }
   if (end !== "created") {
-    return h("p.footnote", oldest || hasNewer ? "The history begins here." : "This key has never existed.");
+    const whole = oldest ? "This is the whole history." : "This key has never existed.";
+    return h("p.footnote", hasNewer ? "There are no older versions." : whole);
   }
   const cost = "To find versions from before a deletion, the server must read through its whole history.";
   return h(
