@@ -20,7 +20,7 @@ const { Search } = await import("../../../server/web-ui/web/model/search.js");
 const { hostMarksOf, REGISTRATIONS, servicesOf } = await import("../../../server/web-ui/web/model/services.js");
 
 const SEED = process.env.KEYSTEAD_SEED ?? `${randomInt(2 ** 40)}`;
-const ROUNDS = process.env.KEYSTEAD_TEST_LONG ? 6 : 2;
+const ROUNDS = process.env.KEYSTEAD_TEST_LONG ? 4 : 2;
 const STEPS_PER_ROUND = 25;
 
 /** Names that are prefixes of each other, so that queues and services nest. */
@@ -234,13 +234,13 @@ for (const kind of KINDS) {
     const filler = new Filler(cluster);
     for (let round = 0; round < ROUNDS; round++) {
       for (let step = 0; step < STEPS_PER_ROUND; step++) await filler.step();
-      const lock = `${filler.pick(LOCKS)}${filler.pick(["", "/", "/read", "/write/"])}`;
-      const service = `${filler.pick(SERVICES)}${filler.pick(["", "/", "/f", "#"])}`;
+      const locks = LOCKS.flatMap((name) => [`${name}/read`, `${name}${filler.pick(["", "/", "/write/"])}`]);
+      const services = SERVICES.map((name) => `${name}${filler.pick(["", "/", "/f", "/1", "#"])}`);
       const text = filler.pick(["api", "read", "10.0", "/"]);
       // Running instances react to maintenance a moment later, and ticks become due.
       await eventually(async () => {
-        for (const prefix of ["", lock]) await compareLocks(cluster, prefix);
-        for (const prefix of ["", service]) await compareServices(cluster, prefix);
+        for (const prefix of ["", ...locks]) await compareLocks(cluster, prefix);
+        for (const prefix of ["", ...services]) await compareServices(cluster, prefix);
         await compareJobs(cluster);
         await compareLeases(cluster);
         await compareSearch(cluster, text);
