@@ -34,7 +34,8 @@ export class Program {
   /** @param {TestContext} t @param {string} path @param {string[]} args */
   constructor(t, path, args, input = "") {
     this.child = spawn(path, args, { env: environment, stdio: "pipe" });
-    this.child.stdin.end(input);
+    // A program may exit without reading its input.
+    this.child.stdin.on("error", () => {}).end(input);
     this.child.stdout.setEncoding("utf8").on("data", (text) => (this.stdout += text));
     this.child.stderr.setEncoding("utf8").on("data", (text) => (this.stderr += text));
     /** Resolves to the exit code. */
