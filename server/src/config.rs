@@ -136,9 +136,10 @@ pub struct Config {
     pub grpc_gateway: bool,
     /// Whether to serve the web UI at `/ui/`. See [`Config::serves_ui`].
     pub ui: bool,
-    /// The origins whose web pages may read responses to HTTP requests. An empty list allows all.
+    /// The origins besides the cluster's own whose web pages may call the member. `*` allows all.
     pub cors: Vec<String>,
-    /// The host names that HTTP requests without TLS may ask for. An empty list allows all.
+    /// The host names that HTTP requests without TLS may ask for. `*` allows all, and an empty list
+    /// the member's own.
     pub host_whitelist: Vec<String>,
     /// The number of network threads. 0 means one per CPU core.
     pub shards: usize,

@@ -39,7 +39,7 @@ pub(crate) async fn respond(
     if let Some(refusal) = access::refuse(&member, &request) {
         return refusal;
     }
-    let origin = access::allowed_origin(&member.config.cors, &request.head);
+    let origin = access::allowed_origin(&member, &request.head);
     let mut response = if request.head.method == Method::OPTIONS {
         Response::new("".into())
     } else {

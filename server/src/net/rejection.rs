@@ -19,7 +19,7 @@ pub(crate) fn request(remote: Option<SocketAddr>, cause: &dyn Display) {
     warn("rejected request on client endpoint", remote, cause);
 }
 
-/// Logs a request for a host that `--host-whitelist` does not have, with etcd's text.
+/// Logs a request for a host that is not allowed, with etcd's text.
 #[cold]
 pub(crate) fn host(host: &str) {
     tracing::warn!(

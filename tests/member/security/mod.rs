@@ -12,3 +12,4 @@ mod methods;
 mod profiles;
 mod secrets;
 mod standbys;
+mod web_pages;

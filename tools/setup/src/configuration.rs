@@ -23,14 +23,13 @@ const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
 pub(crate) const SETTINGS: &str = include_str!("settings.yaml");
 
 /// The keys that differ between members.
-const OWN_KEYS: [&str; 9] = [
+const OWN_KEYS: [&str; 8] = [
     "name",
     "advertise-client-urls",
     "initial-advertise-peer-urls",
     "listen-client-urls",
     "listen-peer-urls",
     "listen-metrics-urls",
-    "cors",
     "initial-cluster",
     "initial-cluster-state",
 ];
@@ -139,7 +138,7 @@ pub(crate) fn text(name: &str, host: &Host, cluster: &InitialCluster) -> String 
 }
 
 /// The entries that follow from a member's address.
-pub(crate) fn address_entries(host: &Host) -> [Entry; 6] {
+pub(crate) fn address_entries(host: &Host) -> [Entry; 5] {
     let [clients, peers, metrics] = host.listen_urls();
     [
         ("advertise-client-urls", Some(host.client_url())),
@@ -147,7 +146,6 @@ pub(crate) fn address_entries(host: &Host) -> [Entry; 6] {
         ("listen-client-urls", Some(clients)),
         ("listen-peer-urls", Some(peers)),
         ("listen-metrics-urls", Some(metrics)),
-        ("cors", Some(host.client_url())),
     ]
 }
 

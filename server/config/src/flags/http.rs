@@ -11,31 +11,34 @@ pub const FLAGS: &[Flag] = &[
     flag(
         "cors",
         Kind::Text,
-        "*",
-        "Origins whose web pages may call the member over HTTP, as URLs with ports, comma-separated",
+        "",
+        "Origins besides the members' own whose web pages may call the member, as URLs with ports, comma-separated. * allows all",
     ),
     flag(
         "host-whitelist",
         Kind::Text,
-        "*",
-        "Host names that are allowed in HTTP requests without TLS, comma-separated",
+        "",
+        "Host names that are allowed in HTTP requests without TLS, comma-separated. * allows all. Default: the member's own, on loopback and for web pages",
     ),
 ];
 
-/// Sets the origins and the host names that are allowed. An empty list allows all.
+/// Sets the origins and the host names that are allowed. etcd allows all by default, which lets
+/// any web page read the store, so its names get the same defaults as `keystead`.
 ///
 /// # Errors
 /// An origin is not a URL. As in etcd, it must have a port.
 pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
     let mut origins = Vec::new();
-    flags.parse("cors", |text| match text {
+    config.cors = flags.parse("cors", |text| match text {
         "" | "*" => {
             origins.clear();
-            Ok(())
+            Ok(Vec::from_iter((text == "*").then(|| text.to_owned())))
         }
-        urls => url::replace(&mut origins, urls),
+        urls => {
+            url::replace(&mut origins, urls)?;
+            Ok(origins.iter().map(Url::to_string).collect())
+        }
     })?;
-    config.cors = origins.iter().map(Url::to_string).collect();
     let hosts = flags.text("host-whitelist").into_iter();
     let hosts = hosts.flat_map(|hosts| hosts.split(','));
     config.host_whitelist = hosts.map(str::to_owned).collect();

@@ -200,6 +200,13 @@ impl Server {
         }
     }
 
+    /// Gives Keystead the defaults that it has under the name `etcd`.
+    pub fn run_as_etcd(&mut self) {
+        if self.kind == Kind::Keystead {
+            self.arguments.insert(0, "etcd".to_owned());
+        }
+    }
+
     /// Runs another binary from the next start on.
     pub fn set_program(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
