@@ -1,5 +1,5 @@
 //! Remembers whose token or certificate a connection presents, for the log, for `top` and to end
-//! the streams of a deleted user. It only names a user: permissions follow from the `Caller` of
+//! a user's streams. It only names a user: permissions follow from the `Caller` of
 //! each call.
 
 use std::sync::{Arc, OnceLock};

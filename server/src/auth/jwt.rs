@@ -1,6 +1,7 @@
 //! JSON Web Tokens (RFC 7519) in compact form, with etcd's claims: the user, the expiry time and
-//! the revision of users and roles. Any member with the key can verify them. A token cannot be
-//! revoked: it is valid until it expires or until users and roles change.
+//! the revision of users and roles. Any member with the key can verify them. A token is valid
+//! for keys until it expires or until users and roles change. A claim of our own, which etcd
+//! ignores, ends it for all other calls too when its user's password changes.
 //!
 //! No JWT crate supports all of etcd's sign methods on aws-lc-rs, which TLS already uses:
 //!
@@ -22,6 +23,8 @@ use serde_json::{Map, Value, json};
 use super::algorithm::Algorithm;
 use super::keys::{KeyError, Keys, Signer};
 
+const PASSWORD_ID: &str = "keystead_password_id";
+
 /// Signs and verifies tokens.
 pub struct Jwt {
     algorithm: Algorithm,
@@ -35,6 +38,8 @@ pub(crate) struct Claims {
     pub(crate) user: String,
     /// The revision of users and roles when the token was signed.
     pub(crate) revision: u64,
+    /// Identifies the password of the login. None in the tokens of other signers.
+    pub(crate) password_id: Option<String>,
 }
 
 /// This member has only the public key, so it cannot sign.
@@ -61,8 +66,8 @@ impl Jwt {
     }
 
     /// Signs a token for a user.
-    pub(crate) fn sign(&self, user: &str, revision: u64) -> Result<String, VerifyOnly> {
-        self.sign_at(now_secs(), user, revision)
+    pub(crate) fn sign(&self, claims: &Claims) -> Result<String, VerifyOnly> {
+        self.sign_at(now_secs(), claims)
     }
 
     /// Returns the claims of a token if its signature is right and it is valid now.
@@ -70,10 +75,15 @@ impl Jwt {
         self.read_at(now_secs(), token)
     }
 
-    fn sign_at(&self, now_secs: f64, user: &str, revision: u64) -> Result<String, VerifyOnly> {
+    fn sign_at(&self, now_secs: f64, claims: &Claims) -> Result<String, VerifyOnly> {
         let header = json!({"alg": self.algorithm.name(), "typ": "JWT"});
         let end = (now_secs + self.ttl.as_secs_f64()) as u64;
-        let claims = json!({"exp": end, "revision": revision, "username": user});
+        let claims = json!({
+            "exp": end,
+            "revision": claims.revision,
+            "username": claims.user,
+            PASSWORD_ID: claims.password_id,
+        });
         let signed = format!(
             "{}.{}",
             encode(header.to_string()),
@@ -126,6 +136,10 @@ impl Jwt {
         Some(Claims {
             user: claims.get("username")?.as_str()?.to_owned(),
             revision: claims.get("revision")?.as_f64()? as u64,
+            password_id: claims
+                .get(PASSWORD_ID)
+                .and_then(Value::as_str)
+                .map(str::to_owned),
         })
     }
 

@@ -11,6 +11,8 @@
 //! 4. A login verifies the password outside the log (`password.rs`, `service/auth.rs`), and again
 //!    if users changed before it was applied. A password that has matched the same hash before
 //!    skips bcrypt (`verified.rs`).
+//! 5. An open stream is authorized again after each change of users and roles
+//!    (`server/src/member/auth/access.rs`).
 //!
 //! Two checks come before these steps:
 //!
@@ -27,7 +29,6 @@
 mod algorithm;
 mod caller;
 mod credential;
-mod deleted_users;
 mod jwt;
 mod keys;
 mod login_times;
@@ -40,7 +41,6 @@ mod verified;
 pub use algorithm::Algorithm;
 pub(crate) use caller::Caller;
 pub use credential::Credential;
-pub(crate) use deleted_users::DeletedUsers;
 pub use jwt::Jwt;
 pub use keys::KeyError;
 pub use password::{DEFAULT_BCRYPT_COST, MAX_BCRYPT_COST, MIN_BCRYPT_COST};

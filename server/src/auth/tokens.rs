@@ -4,8 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_state::Auth;
+use sha2::{Digest as _, Sha256};
+
 use super::caller::Caller;
-use super::jwt::{Jwt, VerifyOnly};
+use super::jwt::{Claims, Jwt, VerifyOnly};
 use super::simple::SimpleTokens;
 
 /// The kind of tokens that a member issues and accepts.
@@ -57,36 +60,45 @@ impl Tokens {
     }
 
     /// Returns the token of a user after the login was applied. `applied` is the simple token from
-    /// the log, and `revision` the revision of users and roles.
+    /// the log, and `auth` has the password that was compared.
     pub(crate) fn issue(
         &self,
         user: &str,
-        revision: u64,
+        auth: &Auth,
         applied: String,
     ) -> Result<String, NoToken> {
+        let revision = auth.revision();
         match self {
             Self::Simple(tokens) => {
                 tokens.issued(&applied, user, revision);
                 Ok(applied)
             }
-            Self::Jwt(jwt) => jwt
-                .sign(user, revision)
-                .map_err(|VerifyOnly| NoToken::VerifyOnly),
+            Self::Jwt(jwt) => {
+                let claims = Claims {
+                    user: user.to_owned(),
+                    revision,
+                    password_id: password_id(auth, user),
+                };
+                jwt.sign(&claims).map_err(|VerifyOnly| NoToken::VerifyOnly)
+            }
             Self::None => Err(NoToken::NoTokens),
         }
     }
 
-    /// Returns the user of a token. `revision` is the current revision of users and roles.
-    pub(crate) fn read(&self, token: &str, revision: u64) -> Option<Caller> {
+    /// Returns the user of a token. `auth` has the current users and roles.
+    pub(crate) fn read(&self, token: &str, auth: &Auth) -> Option<Caller> {
         match self {
             Self::Simple(tokens) => tokens.user_of(token).map(|name| Caller::User {
                 name,
-                auth_revision: revision,
+                auth_revision: auth.revision(),
             }),
-            Self::Jwt(jwt) => jwt.read(token).map(|claims| Caller::User {
-                name: claims.user.into(),
-                auth_revision: claims.revision,
-            }),
+            Self::Jwt(jwt) => jwt
+                .read(token)
+                .filter(|it| !has_old_password(it, auth))
+                .map(|claims| Caller::User {
+                    name: claims.user.into(),
+                    auth_revision: claims.revision,
+                }),
             Self::None => None,
         }
     }
@@ -106,4 +118,16 @@ impl Tokens {
             Self::Jwt(_) | Self::None => None,
         }
     }
+}
+
+fn has_old_password(claims: &Claims, auth: &Auth) -> bool {
+    claims.revision < auth.revision()
+        && claims.password_id.is_some()
+        && claims.password_id != password_id(auth, &claims.user)
+}
+
+/// A digest of the stored hash. Without that hash's salt, it does not help to guess the password.
+fn password_id(auth: &Auth, user: &str) -> Option<String> {
+    let digest = Sha256::digest(auth.password_hash(user).ok()?);
+    Some(format!("{:x}", u64::from_be_bytes(*digest.first_chunk()?)))
 }

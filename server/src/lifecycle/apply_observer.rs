@@ -17,11 +17,12 @@ use tokio::sync::{mpsc, watch};
 
 use super::peer_port::PeerPort;
 use super::token_upkeep;
-use crate::auth::{DeletedUsers, Tokens};
+use crate::auth::Tokens;
 use crate::cluster::change_queue::{self, ChangeQueue, QueuedChange};
 use crate::cluster::leader_request;
 use crate::config::Config;
 use crate::lease::{BootClock, Lessor, RunningClock};
+use crate::member::auth::access::SettledAuth;
 use crate::member::auth::revocation::RevocationTracker;
 use crate::member::header::Headers;
 use crate::watch::{HubQueue, Publisher};
@@ -34,7 +35,7 @@ pub(crate) struct ApplyObserver {
     pub(crate) data_dir: PathBuf,
     /// Set as soon as the stored state is open, before the log is replayed.
     pub(crate) opened: OnceLock<Reader>,
-    pub(crate) deleted_users: DeletedUsers,
+    pub(crate) settled_auth: watch::Sender<SettledAuth>,
     pub(crate) peer_port: PeerPort,
     pub(crate) revocations: Revocations,
     /// None until the stored state is open.
@@ -81,7 +82,7 @@ impl ApplyObserver {
             tokens: Arc::new(Tokens::new(&config.tokens)),
             data_dir: config.data_dir.clone(),
             opened: OnceLock::new(),
-            deleted_users: DeletedUsers::new(),
+            settled_auth: watch::Sender::default(),
             peer_port: PeerPort::of(config),
             revocations,
             revocation_tracker: Mutex::new(None),
@@ -105,12 +106,15 @@ impl ApplyObserver {
         self.follow_role();
     }
 
-    /// A new password revokes the user's tokens too, but ends no stream.
-    fn end_streams_if_deleted(&self, user: &str) {
-        let auth = self.reader.lock().as_ref().map(Reader::auth);
-        if auth.is_some_and(|auth| auth.enabled() && !auth.has_user(user)) {
-            self.deleted_users.deleted(user);
-        }
+    /// Must follow the revocation of tokens, and precede the events.
+    fn settle_auth(&self) {
+        let Some(auth) = self.opened.get().map(Reader::auth) else {
+            return;
+        };
+        self.settled_auth.send_if_modified(|settled| {
+            let earlier = settled.replace(auth.clone());
+            !earlier.is_some_and(|it| Arc::ptr_eq(&it, &auth))
+        });
     }
 
     fn follow_tokens(&self, term: u64, changes: &[AuthChange]) {
@@ -153,18 +157,19 @@ impl Observer for ApplyObserver {
         if let Some(tokens) = self.tokens.simple() {
             token_upkeep::load(tokens, &self.data_dir);
         }
+        self.settle_auth();
     }
 
     fn applied(&self, id: EntryId, applied: &Applied) {
         self.follow_revocations();
         self.lessor.applied(&applied.lease_changes);
         self.follow_tokens(id.term, &applied.auth_changes);
+        self.settle_auth();
         for change in &applied.auth_changes {
             match change {
                 AuthChange::Enabled => self.peer_port.authentication_is_on(),
                 // The clients open their watches again, and their permissions are checked then.
                 AuthChange::Replaced => self.interruptions.send_replace(()),
-                AuthChange::TokensRevoked { user } => self.end_streams_if_deleted(user),
                 _ => {}
             }
         }
@@ -185,7 +190,7 @@ impl Observer for ApplyObserver {
         if let Some(tokens) = self.tokens.simple() {
             tokens.restored(reader.auth().revision());
         }
-        self.deleted_users.replaced();
+        self.settle_auth();
         if reader.auth_enabled() {
             self.peer_port.authentication_is_on();
         }

@@ -37,7 +37,7 @@ pub(super) fn assemble(
         // These follow the log.
         headers: observer.headers.clone(),
         tokens: observer.tokens.clone(),
-        deleted_users: observer.deleted_users.clone(),
+        settled_auth: observer.settled_auth.subscribe(),
         revocations: observer.revocations.clone(),
         auth_events: observer.auth_events.clone(),
         interruptions: observer.interruptions.subscribe(),

@@ -19,8 +19,9 @@ use keystead_tls::Revocations;
 use prost::Message;
 use tokio::sync::watch;
 
+use super::auth::access::SettledAuth;
 use super::header::Headers;
-use crate::auth::{Caller, DeletedUsers, Passwords, Tokens};
+use crate::auth::{Caller, Passwords, Tokens};
 use crate::budget::Budget;
 use crate::certificates::Certificates;
 use crate::config::Config;
@@ -59,8 +60,8 @@ pub struct LocalMember {
     pub(crate) snapshot_limit: ConcurrencyLimit,
     /// Verifies the tokens of clients.
     pub(crate) tokens: Arc<Tokens>,
-    /// Ends the streams of deleted users.
-    pub(crate) deleted_users: DeletedUsers,
+    /// Notified when users or roles have changed, so that open calls check their access again.
+    pub(crate) settled_auth: watch::Receiver<SettledAuth>,
     /// What the clients have done in the last seconds.
     pub(crate) load: Arc<Load>,
     /// Measures what fills the store.

@@ -1,4 +1,5 @@
-//! Decides when streams and waiting calls end that would otherwise run for ever.
+//! Decides when streams and waiting calls end that would otherwise run for ever. `auth/access.rs`
+//! ends those whose caller has lost access.
 //!
 //! Some libraries never resume a watch, and the others resume a quiet one at a revision that may be
 //! compacted. So a stream outlasts a fault unless it has asked for a leader, or the member evicts
@@ -23,7 +24,6 @@ impl LocalMember {
             _ = stopping.wait_for(|stopping| *stopping) => Refusal::Stopped,
             Some(()) = OptionFuture::from(drained) => Refusal::Stopped,
             () = self.until_health(|| self.consensus.stale() == Some(Condition::Damaged)) => Refusal::Behind,
-            refusal = self.user_deleted(metadata) => refusal,
         };
         refusal.into()
     }

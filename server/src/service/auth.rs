@@ -127,7 +127,7 @@ impl Auth {
                 other => return Err(GrpcStatus::mismatched(&other)),
             };
             if users.revision() == reader.auth().revision() {
-                let token = tokens.issue(&request.name, users.revision(), response.token);
+                let token = tokens.issue(&request.name, &users, response.token);
                 response.token = token.map_err(token_status)?;
                 self.member.headers.complete(&mut response.header);
                 return Ok(response);

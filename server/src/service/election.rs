@@ -167,6 +167,11 @@ impl Election {
         outgoing: &mut Outgoing,
     ) -> GrpcStatus {
         let queue = self.queue(name, metadata.clone());
+        let may_read = queue.may_read();
+        let mut access = match self.member.admit(metadata, &may_read).await {
+            Ok(access) => access,
+            Err(refusal) => return without_code(refusal.into()),
+        };
         let mut leaders = Leaders {
             queue,
             leader: None,
@@ -183,7 +188,11 @@ impl Election {
             let next = tokio::select! {
                 next = leaders.next() => next,
                 status = client.gone(outgoing) => return status,
+                lost = access.clone().ended(&may_read) => return lost.into(),
             };
+            if let Err(lost) = access.check(&may_read) {
+                return lost.into();
+            }
             match next {
                 Ok(leader) => outgoing.try_send(responses.count(leader.encode_to_vec().into())),
                 Err(status) => return without_code(status),

@@ -28,6 +28,7 @@ use crate::error::GrpcStatus;
 use crate::gate::keepalive_reports::{report_delayed, report_refused};
 use crate::gate::keepalives::KeepaliveStream;
 use crate::lease::{Lessor, Renewal};
+use crate::member::auth::access::Access;
 use crate::member::cluster_role::RoleMonitor;
 use crate::member::local_member::LocalMember;
 use crate::member::proposals::Proposals;
@@ -216,9 +217,12 @@ impl Lease {
 
     async fn serve(self, metadata: Metadata, mut incoming: Incoming, mut outgoing: Outgoing) {
         let keepalives = KeepaliveStream::default();
+        // Each renewal checks the permissions for its lease, so a change of roles ends no stream.
+        let access = Access::new(&self.member, &metadata);
         let status = tokio::select! {
             status = self.renew_until_end(&metadata, &keepalives, &mut incoming, &mut outgoing) => status,
             status = self.member.stream_end(&metadata) => status,
+            lost = access.ended(Auth::permit_user) => lost.into(),
             status = keepalives.sent_away(&self.member, &metadata) => status,
             refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
         };

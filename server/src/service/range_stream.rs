@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::KeyValueRef;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use keystead_state::{RangeResult, Refusal, ResponseBudget, range};
+use keystead_state::{Auth, Caller, RangeResult, Refusal, ResponseBudget, range};
 
 use super::budgeted_read::{BudgetedRead, Counted, at_once};
 use super::kv::{read_barrier, read_range};
@@ -56,20 +56,20 @@ async fn stream(
         }
         read_barrier(member, metadata).await?;
     }
-    let caller = member.caller(metadata).await?;
-    caller.permit(&member.reader, |auth, caller| {
-        auth.permit_read(caller, &request.key, &request.range_end)
-    })?;
+    let (key, range_end) = (request.key.clone(), request.range_end.clone());
+    let may_read = |auth: &Auth, caller: Caller<'_>| auth.permit_read(caller, &key, &range_end);
+    let mut access = member.admit(metadata, may_read).await?;
     let mut chunks = Chunks::new(request, member.config.max_request_bytes);
     while !chunks.done {
         let message = chunks.next(member).await?;
-        caller.still_permitted(&member.reader)?;
+        access.check(may_read)?;
         member.require_role(Needs::Data)?;
         outgoing.try_send_framed(message);
-        outgoing
-            .ready()
-            .await
-            .map_err(|_| GrpcStatus::cancelled())?;
+        tokio::select! {
+            biased;
+            ready = outgoing.ready() => ready.map_err(|_| GrpcStatus::cancelled())?,
+            lost = access.clone().ended(may_read) => return Err(lost.into()),
+        }
     }
     Ok(())
 }

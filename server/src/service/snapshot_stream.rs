@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use keystead_mvcc::{Export, ReadError, Store};
 use keystead_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use keystead_proto::internal::Role;
-use keystead_state::Refusal;
+use keystead_state::{Auth, Caller, Refusal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -21,7 +21,7 @@ use crate::config::STORAGE_VERSION;
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
-use crate::net::grpc::{Metadata, Outgoing, framed};
+use crate::net::grpc::{Outgoing, framed};
 use crate::snapshot::{Snapshot, Stamps};
 use crate::threads::concurrency_limit::Permit;
 use crate::threads::low_priority::spawn_low_priority;
@@ -58,19 +58,22 @@ fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps, export: Beg
             return responder.refuse(&status);
         }
         spawn_local(async move {
-            let user_deleted = member.user_deleted(&metadata);
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
-            let (snapshot, _permit) =
-                match waiting.wait(take(&member, &metadata, stamps, export)).await {
-                    Ok(taken) => taken,
-                    Err(status) => return waiting.responder.refuse(&status),
-                };
+            let taken = waiting.wait(async {
+                let access = member.admit(&metadata, is_root).await?;
+                Ok((access, take(&member, stamps, export).await?))
+            });
+            let (access, (snapshot, _permit)) = match taken.await {
+                Ok(taken) => taken,
+                Err(status) => return waiting.responder.refuse(&status),
+            };
             let Ok(mut outgoing) = waiting.responder.open() else {
                 return;
             };
             let sent = tokio::select! {
+                biased;
+                lost = access.ended(is_root) => Err(lost.into()),
                 sent = send(&member, snapshot, &mut outgoing) => sent,
-                refusal = user_deleted => Err(refusal.into()),
             };
             match sent {
                 Ok(()) => outgoing.finish(GrpcStatus::OK),
@@ -80,13 +83,15 @@ fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps, export: Beg
     });
 }
 
+fn is_root(auth: &Auth, caller: Caller<'_>) -> Result<(), Refusal> {
+    auth.permit_admin(caller.user)
+}
+
 async fn take(
     member: &LocalMember,
-    metadata: &Metadata,
     stamps: Stamps,
     export: BeginExport,
 ) -> Result<(Snapshot, Permit), GrpcStatus> {
-    member.require_root(metadata).await?;
     let permit = member.snapshot_limit.take().await;
     let whole = whole_revision(member)?;
     member.consensus.flush().await.map_err(failed)?;

@@ -13,13 +13,14 @@ use keystead_proto::etcdserverpb::watch_create_request::FilterType;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use keystead_proto::internal::Role;
-use keystead_state::Refusal;
+use keystead_state::{Auth, Caller, Refusal};
 use prost::Message;
 use tokio::time::{Instant, Interval, MissedTickBehavior, sleep_until};
 
 use super::decode_in_stream;
 use crate::error::{Code, GrpcStatus};
 use crate::gate::refusals::WATCH_PAUSE;
+use crate::member::auth::access::{Access, Permit};
 use crate::member::cluster_role::RoleMonitor;
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
@@ -54,11 +55,13 @@ impl Watch {
     async fn serve(self, metadata: Metadata, incoming: Incoming, mut outgoing: Outgoing) {
         outgoing.holds_memory_of(&self.member.budget.events);
         let role = RoleMonitor::new(&self.member, Needs::Data);
+        let (access, stream) = (Access::new(&self.member, &metadata), self.hub.open());
         let mut session = Session {
             role: role.clone(),
+            access: access.clone(),
             member: self.member.clone(),
             metadata: metadata.clone(),
-            stream: self.hub.open(),
+            stream: &stream,
             incoming,
             outgoing,
             held: None,
@@ -66,11 +69,11 @@ impl Watch {
             writable: true,
             progress: progress_ticks(self.member.config.watch_progress_interval),
         };
-        // The monitor comes first, so that a deleted user gets no later event.
         let status = tokio::select! {
             biased;
             status = self.member.events_end(&metadata) => status,
             status = session.run() => status,
+            lost = access.ended(may_read(&stream)) => lost.end_of_watch(),
             refusal = role.ended() => GrpcStatus::reopen(refusal),
         };
         if status.code == Code::Unavailable {
@@ -80,13 +83,24 @@ impl Watch {
     }
 }
 
+/// A stream needs the permission for each of its watchers.
+fn may_read(stream: &Stream<StoredHistory>) -> impl Permit {
+    move |auth: &Auth, caller: Caller<'_>| {
+        stream.check_ranges(|range| {
+            let (key, range_end) = range.bounds();
+            auth.permit_read(caller, key, range_end)
+        })
+    }
+}
+
 /// One call of Watch.
-struct Session {
+struct Session<'a> {
     member: Arc<LocalMember>,
     /// Contains the token, which is checked for each new watcher.
     metadata: Metadata,
     role: RoleMonitor,
-    stream: Stream<StoredHistory>,
+    access: Access,
+    stream: &'a Stream<StoredHistory>,
     incoming: Incoming,
     outgoing: Outgoing,
     /// A request that waits until the member can trust its users. No later one is read meanwhile.
@@ -107,7 +121,7 @@ enum Step {
     End(GrpcStatus),
 }
 
-impl Session {
+impl Session<'_> {
     async fn run(&mut self) -> GrpcStatus {
         let opened = Instant::now();
         loop {
@@ -157,7 +171,11 @@ impl Session {
     /// Lets the client resume its quiet watchers at a revision that is not compacted.
     fn report_progress(&mut self) {
         let has_same_history = self.role.check().is_ok() || self.member.role() == Role::Demoted;
+        // Queued events may be from after a revocation, and progress must not skip them.
+        let may_send =
+            !self.stream.has_queued() || self.access.check(may_read(self.stream)).is_ok();
         if self.writable
+            && may_send
             && has_same_history
             && !self.stream.has_failed_read()
             && let Some(messages) = self.stream.take_last()
@@ -185,6 +203,10 @@ impl Session {
     /// Requests come first, but are read only while there is room for their responses. A client
     /// that does not read its responses cannot send more requests.
     fn poll_step(&mut self, cx: &mut Context<'_>) -> Poll<Step> {
+        // The hub runs on this thread, so it queues no later event before the messages are taken.
+        if let Err(lost) = self.access.check_if_changed(may_read(self.stream)) {
+            return Poll::Ready(Step::End(lost.end_of_watch()));
+        }
         if self.half_closed || self.held.is_some() {
             if self.outgoing.poll_closed(cx).is_ready() {
                 return Poll::Ready(Step::End(canceled()));

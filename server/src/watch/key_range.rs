@@ -61,6 +61,14 @@ impl KeyRange {
         }
     }
 
+    /// The `key` and `range_end` of a request for this range.
+    pub fn bounds(&self) -> (&[u8], &[u8]) {
+        match self {
+            KeyRange::Key(key) => (key, b""),
+            KeyRange::Range { start, end } => (start, end.as_deref().unwrap_or(b"\0")),
+        }
+    }
+
     /// Whether the range contains `key`.
     pub fn contains(&self, key: &[u8]) -> bool {
         match self {

@@ -7,6 +7,7 @@ use super::create::Create;
 use super::history::History;
 use super::hub::Hub;
 use super::hub_state::StreamState;
+use super::key_range::KeyRange;
 use super::queued_messages::Messages;
 
 /// A stream of watchers. Dropping it cancels them and discards the messages not yet taken.
@@ -63,6 +64,22 @@ impl<H: History> Stream<H> {
     pub fn watchers(&self) -> usize {
         let core = self.hub.core.borrow();
         core.streams[self.slot as usize].watchers.len()
+    }
+
+    /// Calls `check` with the range of each watcher, until it fails.
+    ///
+    /// # Errors
+    /// The first error of `check`.
+    pub fn check_ranges<E>(&self, check: impl Fn(&KeyRange) -> Result<(), E>) -> Result<(), E> {
+        let core = self.hub.core.borrow();
+        let mut slots = core.streams[self.slot as usize].watchers.values();
+        slots.try_for_each(|slot| check(core.registry.range(*slot)))
+    }
+
+    /// Whether messages wait to be taken.
+    pub fn has_queued(&self) -> bool {
+        let core = self.hub.core.borrow();
+        core.streams[self.slot as usize].send_buffer.size_bytes() > 0
     }
 
     /// Whether a watcher was cancelled because this member cannot read its history.

@@ -166,6 +166,38 @@ async fn setting_the_same_password_again_only_costs_the_client_a_new_token() {
 }
 
 #[tokio::test]
+async fn a_revoked_permission_ends_its_watch_and_spares_the_others_and_the_session() {
+    let server = Server::start(keystead_tests::Kind::Keystead, &["--bcrypt-cost=4"], &[]).await;
+    let server = server.expect("only etcd may be missing");
+    add_users(&server).await;
+    permit(&client(&server), "b/").await;
+    client(&server).enable_auth().await.expect("root exists");
+    let root = as_user(server.address(), "root", "rootpw");
+    let alice = alice(server.address(), "alicepw");
+    let watch = async |prefix| alice.watch(Watch::new(KeyRange::prefix(prefix))).await;
+    let kept = watch("a/").await.expect("permitted");
+    let revoked = watch("b/").await.expect("permitted");
+    let session = alice.session(Duration::from_secs(60)).await;
+    let session = session.expect("every user may create a session");
+
+    let taken = root.revoke_permission("writer", KeyRange::prefix("b/"));
+    taken.await.expect("the role has it");
+    for key in ["b/k", "a/k"] {
+        root.put(key, "later").await.expect("permitted");
+    }
+    assert!(next_put(&kept).await.contains("later"));
+    let error = loop {
+        match timeout(DEADLINE, revoked.next()).await.expect("in time") {
+            Ok(notice) => assert!(!matches!(notice, None | Some(Notice::Events { .. }))),
+            Err(error) => break error,
+        }
+    };
+    assert_eq!(error.kind, Kind::PermissionDenied);
+    let written = session.put_ephemeral("a/here", "v").await;
+    written.expect("the session is alive");
+}
+
+#[tokio::test]
 async fn no_call_fails_when_a_role_changes() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let key = directory.path().join("key");

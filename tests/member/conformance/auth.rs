@@ -549,19 +549,6 @@ async fn each_watcher_of_a_stream_needs_its_own_permission() {
             stream.create(s, watch(key, range_end, 0));
             stream.next(s).await;
         }
-        // Revoking the permission does not affect a watcher that already exists.
-        let alice = s.token().map(str::to_owned);
-        log_in(s, "root", "rootpw").await;
-        s.call(forbid("clerk", "a/", "a0")).await.ok();
-        let mut single = s.watch();
-        single.create(s, watch("a/2", "", 0));
-        single.next(s).await;
-        s.call(put("a/2", "seen")).await.ok();
-        single.events(s, 1).await;
-        stream.events(s, 1).await;
-        s.set_token(alice);
-        stream.create(s, watch("a/1", "", 0));
-        stream.next(s).await;
     })
     .await;
 }

@@ -19,6 +19,7 @@ mod limits;
 mod lock;
 mod maintenance;
 mod metrics;
+mod open_streams;
 pub mod programs;
 mod put_delete;
 mod range;

@@ -159,10 +159,7 @@ async fn a_stream_ends_when_its_user_loses_the_permission() {
         .expect("a revocation");
     let keys = join(parts).await.map(|(pairs, ..)| pairs.len());
     let refusal = keys.expect_err("the stream ends early");
-    assert_eq!(
-        refusal.message(),
-        "etcdserver: revision of auth store is old"
-    );
+    assert_eq!(refusal.message(), "etcdserver: permission denied");
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use keystead_tests::{Cluster, Kind, Server, Unary as _, eventually, keystead, po
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Streaming};
+use tonic::{Request, Streaming};
 
 use super::{FAST_LOGINS, add_users, connect, logs, run, sample, start};
 
@@ -224,44 +224,6 @@ async fn a_row_without_user_and_program_selects_only_connections_without_them() 
     run(&server, "put billing/key a").await.expect("a put");
     let event = of_a_program.message().await.expect("it stays open");
     assert!(event.is_some_and(|it| it.events.len() == 1));
-}
-
-#[tokio::test]
-async fn the_streams_of_a_deleted_user_end_but_not_after_a_new_password() {
-    let server = start(&[FAST_LOGINS]).await;
-    add_users(&server).await;
-    let root = connect(&server, "test", Some("root"));
-    let (token, root_token) = (
-        log_in(&server, "billing").await,
-        log_in(&server, "root").await,
-    );
-    grant(&server, &token, 1).await;
-    let mut watched = watch(server.channel(), &token).await;
-    let mut renewed = renew(server.channel(), &token, 1).await;
-    let mut of_root = watch(server.channel(), &root_token).await;
-
-    let changed = root.change_password("billing", "other").await;
-    changed.expect("the user exists");
-    root.put("billing/key", "seen").await.expect("a put");
-    watched.message().await.expect("the watch continues");
-    root.delete_user("billing").await.expect("the user exists");
-    root.put("billing/key", "secret").await.expect("a put");
-    let ends = [
-        watched.message().await.map(drop),
-        renewed.message().await.map(drop),
-    ];
-    assert_eq!(
-        ends.map(|it| it.map_err(|it| it.code())),
-        [Err(Code::Unauthenticated); 2]
-    );
-    let mut events = 0;
-    while events < 2 {
-        let message = of_root
-            .message()
-            .await
-            .expect("other users keep their streams");
-        events += message.expect("events").events.len();
-    }
 }
 
 #[tokio::test]

@@ -19,9 +19,12 @@ fn jwt(method: &str, private: Pem, public: Pem) -> Result<Jwt, KeyError> {
     Jwt::new(algorithm, private, public, TTL)
 }
 
-fn claims(user: &str, revision: u64) -> Option<Claims> {
-    let user = user.to_owned();
-    Some(Claims { user, revision })
+fn of(user: &str, revision: u64) -> Claims {
+    Claims {
+        user: user.to_owned(),
+        revision,
+        password_id: None,
+    }
 }
 
 /// Every algorithm with a private key and the public key or certificate that verifies its tokens.
@@ -48,21 +51,21 @@ const PAIRS: [(&str, Pem, Pem); 16] = [
 fn a_token_can_be_verified_by_everyone_with_the_key() {
     for (method, private, public) in PAIRS {
         let signer = jwt(method, private, public).expect(method);
-        let token = signer.sign_at(NOW_SECS, "alice", 7).expect(method);
+        let token = signer.sign_at(NOW_SECS, &of("alice", 7)).expect(method);
         assert_eq!(
             signer.read_at(NOW_SECS, &token),
-            claims("alice", 7),
+            Some(of("alice", 7)),
             "{method}"
         );
         if public.is_some() {
             let verifier = jwt(method, None, public).expect(method);
             assert_eq!(
                 verifier.read_at(NOW_SECS, &token),
-                claims("alice", 7),
+                Some(of("alice", 7)),
                 "{method}"
             );
             assert_eq!(
-                verifier.sign_at(NOW_SECS, "alice", 7),
+                verifier.sign_at(NOW_SECS, &of("alice", 7)),
                 Err(VerifyOnly),
                 "{method}"
             );
@@ -74,7 +77,7 @@ fn a_token_can_be_verified_by_everyone_with_the_key() {
 fn a_token_that_was_changed_anywhere_is_refused() {
     for (method, private, public) in PAIRS {
         let jwt = jwt(method, private, public).expect(method);
-        let token = jwt.sign_at(NOW_SECS, "alice", 7).expect(method);
+        let token = jwt.sign_at(NOW_SECS, &of("alice", 7)).expect(method);
         for at in [
             0,
             token.find('.').expect("a dot") + 2,
@@ -95,8 +98,8 @@ fn a_token_that_was_changed_anywhere_is_refused() {
 #[test]
 fn a_token_expires_exactly_after_its_ttl() {
     let jwt = jwt("HS256", Some(b"secret"), None).expect("a valid key");
-    let token = jwt.sign_at(NOW_SECS, "alice", 7).expect("signed");
-    assert_eq!(jwt.read_at(NOW_SECS + 299.9, &token), claims("alice", 7));
+    let token = jwt.sign_at(NOW_SECS, &of("alice", 7)).expect("signed");
+    assert_eq!(jwt.read_at(NOW_SECS + 299.9, &token), Some(of("alice", 7)));
     assert_eq!(jwt.read_at(NOW_SECS + 300.0, &token), None);
 }
 
@@ -130,7 +133,7 @@ fn tokens_of_other_issuers_are_read_as_in_etcd() {
         let signed = format!("{}.{}", encode(header), encode(payload.to_string()));
         let signature = jwt.signature(signed.as_bytes()).expect("signed");
         let token = format!("{signed}.{}", encode(signature));
-        let expected = is_valid.then(|| claims("alice", 7)).flatten();
+        let expected = is_valid.then(|| Some(of("alice", 7))).flatten();
         assert_eq!(jwt.read_at(NOW_SECS, &token), expected, "{payload}");
     }
 }
@@ -140,11 +143,11 @@ fn a_token_with_another_algorithm_is_refused() {
     // A token that was signed with the public key as an HMAC secret must not be accepted.
     let public = key!("rsa-public");
     let forger = jwt("HS256", public, None).expect("any bytes are a secret");
-    let token = forger.sign_at(NOW_SECS, "root", 7).expect("signed");
+    let token = forger.sign_at(NOW_SECS, &of("root", 7)).expect("signed");
     let verifier = jwt("RS256", None, public).expect("a valid key");
     assert_eq!(verifier.read_at(NOW_SECS, &token), None);
     let padded = jwt("PS256", key!("rsa-pkcs1"), None).expect("a valid key");
-    let token = padded.sign_at(NOW_SECS, "root", 7).expect("signed");
+    let token = padded.sign_at(NOW_SECS, &of("root", 7)).expect("signed");
     assert_eq!(verifier.read_at(NOW_SECS, &token), None);
     for header in [json!({"alg": "none"}), json!({})] {
         let claims = json!({"username": "root", "revision": 7});

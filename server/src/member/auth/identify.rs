@@ -1,5 +1,7 @@
 //! Finds out who makes a call. While authentication is off, this costs one atomic load.
 
+use std::sync::Arc;
+
 use keystead_proto::internal::Role;
 use keystead_state::{Auth, Refusal};
 use tokio::time::timeout;
@@ -23,7 +25,7 @@ impl LocalMember {
         // A gap may close during the lookup, and a snapshot may open one.
         let is_gap_open = || self.tokens.simple().is_some_and(|it| it.gaps.is_open());
         let had_gap = is_gap_open();
-        let found = self.tokens.read(token, self.reader.auth().revision());
+        let found = self.tokens.read(token, &self.reader.auth());
         if let (Some(Caller::User { name, .. }), Some(credential)) = (&found, &metadata.credential)
         {
             credential.belongs_to(name);
@@ -59,16 +61,20 @@ impl LocalMember {
 
     /// Returns the user that the client's certificate names, if certificates name users.
     fn certified(&self, metadata: &Metadata) -> Caller {
-        let name = metadata.common_name.as_ref();
         // As in etcd, a certificate without a common name identifies a user without a name, who may
         // do what every user may.
-        match name.filter(|_| self.config.users_from_certificates) {
+        match self.certified_name(metadata) {
             Some(name) => Caller::User {
                 name: name.clone(),
                 auth_revision: self.reader.auth().revision(),
             },
             None => Caller::Anonymous,
         }
+    }
+
+    pub(super) fn certified_name<'a>(&self, metadata: &'a Metadata) -> Option<&'a Arc<str>> {
+        let name = metadata.common_name.as_ref();
+        name.filter(|_| self.config.users_from_certificates)
     }
 
     /// Identifies the caller. If the token is unknown, it first waits until all pending entries are
@@ -95,17 +101,6 @@ impl LocalMember {
         if metadata.token.is_some() && metadata.user().is_none() {
             self.caller_now(metadata);
         }
-    }
-
-    /// Waits until the user of a stream is deleted, from this call on.
-    pub(crate) fn user_deleted(
-        &self,
-        metadata: &Metadata,
-    ) -> impl Future<Output = Refusal> + use<> {
-        let reader = self.reader.clone();
-        let is_missing = move |user: &str| reader.auth_enabled() && !reader.auth().has_user(user);
-        let credential = metadata.credential.clone();
-        self.deleted_users.wait(credential, is_missing)
     }
 
     /// Identifies the caller of a method that every logged-in user may call.

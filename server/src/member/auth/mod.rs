@@ -1,7 +1,8 @@
 //! How a member applies authentication: it identifies callers, confirms its users after a start,
-//! and enforces `--require-auth` and revocations. Tokens and passwords are in `auth/` at the root
-//! of the crate.
+//! ends streams with their access, and enforces `--require-auth` and revocations. Tokens and
+//! passwords are in `auth/` at the root of the crate.
 
+pub(crate) mod access;
 pub(crate) mod confirmation;
 mod identify;
 pub(crate) mod required;
