@@ -122,6 +122,14 @@ impl GrpcStatus {
         }
     }
 
+    /// A refusal by role, in the words that end a watch which requires a leader.
+    pub fn no_leader(refusal: Refusal) -> Self {
+        Self {
+            role: Self::from(refusal).role,
+            ..Refusal::NoLeader.into()
+        }
+    }
+
     /// The client has cancelled the call.
     pub fn cancelled() -> Self {
         Self::of(Code::Cancelled, "context canceled")
@@ -265,7 +273,7 @@ impl From<Refusal> for GrpcStatus {
             },
             Refusal::Superseded => Self {
                 role: Some("SUPERSEDED"),
-                ..Refusal::NoLeader.into()
+                ..Refusal::LearnerUnsupported.into()
             },
             Refusal::Held => Self {
                 role: Some("HELD"),

@@ -77,8 +77,8 @@ Example: keystead --endpoints 10.0.0.1:2379 standby demote")]
     /// again
     #[command(after_help = "Example: keystead --endpoints 10.0.1.1:2379 standby abort")]
     Abort,
-    /// Resumes replication from a source that has lost data, or lets a superseded primary pass its
-    /// health check again
+    /// Resumes replication from a source that has lost data, or lets a superseded primary accept
+    /// writes again
     #[command(after_help = "\
 The standby compares itself with a new snapshot, and may then delete the keys that the source lacks. Save a snapshot first.
 

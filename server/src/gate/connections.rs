@@ -74,7 +74,7 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
 
         tokio::select! {
             Ok(()) = health.changed() => {}
-            Ok(()) = roles.changed() => {}
+            Ok(()) = roles.changed() => check_successor(&member),
             () = sleep_until(last_round + pause), if is_away => {}
             () = sleep(LEADER_CHECK), if states.contains(&Some(State::Leaderless)) => {}
             _ = ticks.tick() => {
@@ -82,8 +82,7 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
                 missed = if has_leader { 0 } else { missed.saturating_add(1) };
                 member.misses_leader.store(missed >= LEADERLESS_ELECTIONS, Ordering::Relaxed);
                 check_source(&member, &mut had_source);
-                let is_superseded = member.role_status().is_superseded;
-                note_site(&member, &member.has_successor, is_superseded, "another cluster has taken over");
+                check_successor(&member);
             }
         }
     }
@@ -110,6 +109,13 @@ fn check_source(member: &LocalMember, had_source: &mut Instant) {
     );
 }
 
+/// Updates [`LocalMember::has_successor`].
+fn check_successor(member: &LocalMember) {
+    let is_superseded = member.role_status().is_superseded;
+    let cause = "another cluster has taken over";
+    note_site(member, &member.has_successor, is_superseded, cause);
+}
+
 /// Sets one of the flags that end the watches that require a leader, and logs a change.
 fn note_site(member: &LocalMember, flag: &AtomicBool, is_outdated: bool, cause: &str) {
     if flag.swap(is_outdated, Ordering::Relaxed) == is_outdated {
@@ -130,8 +136,9 @@ fn log_change(member: &LocalMember, logged: &mut Option<(&'static str, Reception
             State::Leaderless => "no leader",
             State::Demoted => "demoted",
             State::Held => "held",
+            State::Superseded => "superseded",
             State::Standby | State::Loading { .. } => "standby",
-            State::Starting | State::Stale(_) | State::Detached | State::Superseded => return None,
+            State::Starting | State::Stale(_) | State::Detached => return None,
         };
         Some((reason, state.reception(member.config.prefer_failover)))
     });

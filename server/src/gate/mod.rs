@@ -127,16 +127,15 @@ fn waits(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> bo
 fn refusal(config: &Config, state: State, needs: Needs, metadata: &Metadata) -> Refused {
     let unavailable = |text: String| GrpcStatus::new(Code::Unavailable, text);
     let is_stream = matches!(needs, Needs::Events | Needs::Leases);
+    if let Some(status) = state.site_refusal().filter(|_| needs == Needs::Events) {
+        return status.into();
+    }
     if let Some(refusal) = state.role_refusal() {
         let sends_away = state.reception(config.prefer_failover) != Reception::Open;
         return match is_stream || metadata.through_gateway && sends_away {
             true => GrpcStatus::reopen(refusal).into(),
             false => refusal.into(),
         };
-    }
-
-    if let Some(refusal) = state.site_refusal() {
-        return refusal.into();
     }
 
     let is_go = metadata.library.is_go();

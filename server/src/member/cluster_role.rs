@@ -32,7 +32,7 @@ impl LocalMember {
     /// Refuses a call that the cluster does not serve in its role.
     ///
     /// # Errors
-    /// [`Refusal::NotPrimary`] and [`Refusal::Held`].
+    /// [`Refusal::NotPrimary`], [`Refusal::Held`] and [`Refusal::Superseded`].
     pub(crate) fn require_role(&self, needs: Needs) -> Result<(), Refusal> {
         let refusing = self
             .role_state()
@@ -140,7 +140,7 @@ impl RoleMonitor {
     /// Fails if the call must end. It does so before any later log entry is applied.
     ///
     /// # Errors
-    /// [`Refusal::NotPrimary`] and [`Refusal::Held`].
+    /// [`Refusal::NotPrimary`], [`Refusal::Held`] and [`Refusal::Superseded`].
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         match self.interruptions.has_changed() {
             Ok(true) => Err(self.refusal()),
@@ -150,12 +150,17 @@ impl RoleMonitor {
 
     /// Waits until the call must end, and returns why.
     pub(crate) async fn ended(mut self) -> Refusal {
-        if let Err(refusal) = self.member.require_role(self.needs) {
-            return refusal;
-        }
-        match self.interruptions.changed().await {
-            Ok(()) => self.refusal(),
-            Err(_) => Refusal::Stopped,
+        let mut site_events = self.member.site_events.subscribe();
+        loop {
+            if let Err(refusal) = self.member.require_role(self.needs) {
+                return refusal;
+            }
+            tokio::select! {
+                changed = self.interruptions.changed() => {
+                    return changed.map_or(Refusal::Stopped, |()| self.refusal());
+                }
+                Ok(()) = site_events.changed() => {}
+            }
         }
     }
 

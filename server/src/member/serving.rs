@@ -7,6 +7,7 @@ use keystead_raft::{Condition, Withdrawal};
 use keystead_state::Refusal;
 
 use super::local_member::LocalMember;
+use crate::error::GrpcStatus;
 use crate::net::Reception;
 
 /// Why a starting or leaderless member is not ready.
@@ -37,8 +38,8 @@ pub(crate) enum State {
     /// A standby that has not been level with its source for some time. It cannot know whether it
     /// is the last site.
     Detached,
-    /// A primary from which another cluster has taken over. Only an operator can tell which of the
-    /// two is meant to stay.
+    /// A primary from which another cluster has taken over. Its writes would be lost, and its locks
+    /// would have a second holder, unless an operator chooses it over the other.
     Superseded,
 }
 
@@ -102,7 +103,7 @@ impl State {
             Starting =>                   [Yes, Later, Later, Later,   Later, Later, Later, Later, Later, Later],
             Leaderless =>                 [Yes, Yes,   Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
             Detached =>                   [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Later, No,    No],
-            Superseded =>                 [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Later, Yes,   Yes],
+            Superseded =>                 [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Later, No,    No],
         };
         row[needs as usize]
     }
@@ -114,21 +115,21 @@ impl State {
             Self::Loading { .. } => Some(Refusal::NotPrimary(Role::Loading)),
             Self::Held => Some(Refusal::Held),
             Self::Demoted => Some(Refusal::NotPrimary(Role::Demoted)),
+            Self::Superseded => Some(Refusal::Superseded),
             Self::Withdrawn(_)
             | Self::Evicting(_)
             | Self::Stale(_)
             | Self::Starting
             | Self::Leaderless
-            | Self::Detached
-            | Self::Superseded => None,
+            | Self::Detached => None,
         }
     }
 
     /// The error for a watch that requires a leader, if another site may have newer events.
-    pub(crate) fn site_refusal(self) -> Option<Refusal> {
+    pub(crate) fn site_refusal(self) -> Option<GrpcStatus> {
         match self {
-            Self::Detached => Some(Refusal::Detached),
-            Self::Superseded => Some(Refusal::Superseded),
+            Self::Detached => Some(Refusal::Detached.into()),
+            Self::Superseded => Some(GrpcStatus::no_leader(Refusal::Superseded)),
             _ => None,
         }
     }
@@ -139,11 +140,10 @@ impl State {
         match self {
             Self::Withdrawn(_) => Reception::Redirect,
             Self::Evicting(_) => Reception::Evict,
-            Self::Held | Self::Demoted => Reception::Close,
+            Self::Held | Self::Demoted | Self::Superseded => Reception::Close,
             Self::Starting => Reception::Hold,
             // The member also withdraws if its clients have a better place.
             Self::Stale(_) => Reception::Open,
-            Self::Superseded => Reception::Open,
             _ if prefers_failover => Reception::Hold,
             Self::Leaderless => Reception::Redirect,
             Self::Standby | Self::Loading { .. } | Self::Detached => Reception::Open,
@@ -153,12 +153,10 @@ impl State {
 
 impl LocalMember {
     /// The states that apply, in the order in which they refuse. Reads only atomics if none does.
-    pub(crate) fn states(&self) -> [Option<State>; 7] {
+    pub(crate) fn states(&self) -> [Option<State>; 6] {
         let role_state = self.role_state();
         let is_detached =
             role_state == Some(State::Standby) && self.misses_source.load(Ordering::Relaxed);
-        let is_superseded =
-            self.has_successor.load(Ordering::Relaxed) && self.role_status().is_superseded;
         [
             role_state,
             self.consensus
@@ -168,8 +166,14 @@ impl LocalMember {
             (!self.is_auth_confirmed()).then_some(State::Starting),
             self.is_leaderless().then_some(State::Leaderless),
             is_detached.then_some(State::Detached),
-            is_superseded.then_some(State::Superseded),
         ]
+    }
+
+    /// What the cluster has stored counts at once, and what the replicator has found after the next
+    /// check.
+    fn is_superseded(&self) -> bool {
+        (self.reader.has_forced_successor() || self.has_successor.load(Ordering::Relaxed))
+            && self.role_status().is_superseded
     }
 
     fn withdrawn_state(&self, condition: Condition) -> State {
@@ -187,7 +191,7 @@ impl LocalMember {
 
     pub(super) fn role_state(&self) -> Option<State> {
         match self.role() {
-            Role::Primary => None,
+            Role::Primary => self.is_superseded().then_some(State::Superseded),
             Role::Standby | Role::Loading
                 if self.reader.lineage().is_held() && !failpoint!(ServeWhileHeld) =>
             {

@@ -36,17 +36,17 @@ impl LocalMember {
             status = self.stream_end(metadata) => status,
             status = self.sent_away(metadata, || self.is_leaderless()), if needs_leader => status,
             refusal = self.behind(metadata) => refusal.into(),
-            refusal = self.site_outdated(), if metadata.require_leader => refusal.into(),
+            status = self.site_outdated(), if metadata.require_leader => status,
         }
     }
 
     /// Returns when another site may have newer events.
-    async fn site_outdated(&self) -> Refusal {
+    async fn site_outdated(&self) -> GrpcStatus {
         let mut events = self.site_events.subscribe();
         loop {
             let mut states = self.states().into_iter().flatten();
-            if let Some(refusal) = states.find_map(State::site_refusal) {
-                return refusal;
+            if let Some(status) = states.find_map(State::site_refusal) {
+                return status;
             }
             // `self` holds the sender.
             events.changed().await.ok();

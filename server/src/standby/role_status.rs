@@ -19,7 +19,7 @@ pub(crate) struct RoleStatus {
     /// The most urgent problem, and what to do.
     pub(crate) problem: Option<String>,
     pub(crate) two_primaries: bool,
-    /// Whether this is the older of two primaries, which load balancers must not use.
+    /// Whether this is the older of two primaries, which serves no writes.
     pub(crate) is_superseded: bool,
 }
 
@@ -33,8 +33,8 @@ impl LocalMember {
         let other_primary = report.other_primary.filter(|_| is_primary);
         let problem = match (forced, lineage.promotion.as_ref().map(|it| it.stage())) {
             (Some(successor), _) => Some(format!(
-                "the cluster at {} has taken over, and this one accepts writes too (split brain); use `keystead \
-                 standby demote` here, or stop that cluster and use `keystead standby resume` here",
+                "the cluster at {} has taken over, so this one refuses writes and locks; rebuild it as a standby, or \
+                 stop that cluster and use `keystead standby resume` here",
                 successor.client_urls.join(",")
             )),
             _ if lineage.is_held() => Some(format!(

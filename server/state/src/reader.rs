@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
 use bytes::Bytes;
 use keystead_mvcc::{Read, Store};
@@ -39,13 +39,17 @@ pub(crate) struct Shared {
     role_state: RwLock<RoleState>,
     /// A copy of the role in `role_state`, because every call reads it.
     role: AtomicI32,
+    /// A copy of that fact in `lineage`, for the same reason.
+    has_forced_successor: AtomicBool,
 }
 
 impl Shared {
     pub(crate) fn load(store: &Store) -> Result<Self, OpenError> {
         let role_state = RoleState::load(store)?;
+        let lineage = lineage::load(store)?;
         Ok(Self {
-            lineage: RwLock::new(Arc::new(lineage::load(store)?)),
+            has_forced_successor: AtomicBool::new(lineage.has_forced_successor()),
+            lineage: RwLock::new(Arc::new(lineage)),
             role_state: RwLock::new(role_state),
             role: AtomicI32::new(role_state.role.into()),
             lease_table: LeaseTable::load(store)?,
@@ -70,7 +74,10 @@ impl Shared {
     }
 
     pub(crate) fn publish_lineage(&self, lineage: Arc<Lineage>) {
+        let is_forced = lineage.has_forced_successor();
         *self.lineage.write() = lineage;
+        self.has_forced_successor
+            .store(is_forced, Ordering::Release);
     }
 
     pub(crate) fn role_state(&self) -> RoleState {
@@ -195,6 +202,11 @@ impl Reader {
     /// same entry.
     pub fn lineage(&self) -> Arc<Lineage> {
         self.shared.lineage()
+    }
+
+    /// Like [`Lineage::has_forced_successor`], at the cost of one atomic load.
+    pub fn has_forced_successor(&self) -> bool {
+        self.shared.has_forced_successor.load(Ordering::Acquire)
     }
 
     /// The cluster's timeline, or on a standby that of its source.

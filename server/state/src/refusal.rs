@@ -156,7 +156,7 @@ pub enum Refusal {
     /// The standby has lost its source, and the call requires a leader. Try the other cluster.
     #[error("the standby has lost its source")]
     Detached,
-    /// Another cluster has taken over, and the watch requires a leader. Try the other cluster.
+    /// Another cluster has taken over from this primary. Try the other cluster.
     #[error("another cluster has taken over")]
     Superseded,
     /// A primary with data of its own never follows a source.

@@ -96,7 +96,7 @@ def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
 def test_a_split_brain_is_resolved_for_the_promoted_site(cluster: Site) -> None:
     start_standby(cluster, ["10.0.0.11"])
     wait_for_success(cluster, "keystead --profile cluster/dr standby promote --force")
-    assert cluster.run(f"{ADMIN} put app/key abandoned") == "OK\n"
+    wait_for_success(cluster, f"{ADMIN} put app/key refused 2>&1 | grep superseded")
     cluster.follow(SECTIONS["Resolve a split brain"])
     cluster.lose(*HOSTS[:3])
     cluster.follow("".join(steps("The site is lost")[3:5]))

@@ -146,15 +146,10 @@ async fn a_revocation_goes_to_the_current_primary() {
     site.until_printed("--profile cluster/dr standby status", "has taken over")
         .await;
     let line = "cert revoke cluster second --command-timeout=2s";
-    site.until_printed(line, "member m2 of the site dr: it has not received")
+    site.until_printed(line, "member m2 of the site dr: this cluster is superseded")
         .await;
-    let roles = ["admin", "dr"].map(|it| {
-        site.run(&format!(
-            "--profile cluster/{it} role get keystead-revocations"
-        ))
-    });
-    let counts = roles.map(|it| it.matches("clients/second/").count());
-    assert!(counts[0] > counts[1], "{counts:?}");
+    let stored = site.run("role get keystead-revocations");
+    assert_eq!(stored.matches("clients/second/").count(), 1, "{stored}");
 }
 
 #[tokio::test]

@@ -179,7 +179,7 @@ fn sibling(status: &Status, own: &Timeline) -> Option<Problem> {
     is_other_primary.then(|| Problem::Sibling(other.client_urls.join(",")))
 }
 
-/// Tells the old source that this cluster has taken over. It then fails its health check, and
+/// Tells the old source that this cluster has taken over. It then refuses writes, and
 /// switches over to no other.
 async fn announce(member: &Member, status: &Status, own: &Timeline) {
     let successor = status.successor.as_ref();

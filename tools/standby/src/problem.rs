@@ -77,11 +77,11 @@ pub(crate) enum Problem {
     #[error("the old etcd still runs, and its reads and watches are out of date; stop it")]
     EtcdRuns,
     #[error(
-        "split brain: the old source accepts writes too; stop it, or use `keystead standby demote` there"
+        "split brain: the old source is a primary too; stop it, or use `keystead standby demote` there"
     )]
     TwoPrimaries,
     #[error(
-        "split brain: the old source accepts writes too, and was made a primary later; use \
+        "the old source was made a primary later, so this cluster refuses writes and locks; use \
          `keystead standby demote` here, or there"
     )]
     Overruled,

@@ -156,8 +156,13 @@ impl Replication {
     ) -> Result<ResumeResponse, GrpcStatus> {
         let role = self.current_role(metadata).await?;
         let lineage = self.member.reader.lineage();
-        let stage = lineage.successor.as_ref().map(|it| it.stage());
-        let is_superseded = (role, stage) == (Role::Primary, Some(Stage::Forced));
+        let is_superseded = role == Role::Primary && lineage.has_forced_successor();
+        if !is_superseded && self.member.role_status().is_superseded {
+            return Err(refused(
+                "the other cluster was made the primary later, and accepts writes; stop it, or use `keystead standby \
+                 demote` there, and this one accepts writes again",
+            ));
+        }
         if is_superseded {
             // The clients of the overruled cluster come here.
             promotion::pass_term(&self.member, clock_term()).await?;

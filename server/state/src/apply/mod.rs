@@ -69,7 +69,8 @@ pub struct Applied {
     pub auth_changes: Vec<AuthChange>,
     /// The newest revision that the entry compacted, if any.
     pub compacted: Option<i64>,
-    /// Whether the entry changed the cluster's role, its hold, or the cluster id for clients.
+    /// Whether the entry changed the cluster's role, its hold, whether it is superseded, or the
+    /// cluster id for clients.
     pub role_changed: bool,
 }
 
@@ -209,7 +210,8 @@ impl State {
 
         let role_changed = role_state.is_some_and(|after| {
             (after.role, after.cluster_id) != (role_before.role, role_before.cluster_id)
-        }) || self.lineage.is_held() != lineage_before.is_held();
+        }) || self.lineage.is_held() != lineage_before.is_held()
+            || self.lineage.has_forced_successor() != lineage_before.has_forced_successor();
         let Changes {
             leases: lease_changes,
             alarms: alarm_changes,

@@ -7,7 +7,7 @@
 //! ```
 
 use keystead_mvcc::{Store, Writer};
-use keystead_proto::internal::{Promotion, Timeline};
+use keystead_proto::internal::{Promotion, Stage, Timeline};
 use prost::Message;
 
 use crate::OpenError;
@@ -48,6 +48,12 @@ impl Lineage {
     /// Whether the standby keeps its data and follows nothing, until an operator decides.
     pub fn is_held(&self) -> bool {
         !self.hold.is_empty()
+    }
+
+    /// Whether a standby has reported that it was promoted by force in this cluster's place.
+    pub fn has_forced_successor(&self) -> bool {
+        let stage = self.successor.as_ref().map(Promotion::stage);
+        stage == Some(Stage::Forced)
     }
 }
 

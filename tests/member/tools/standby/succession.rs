@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType};
-use keystead_tests::{Kind, Unary, both_kinds, eventually, http};
+use keystead_proto::v3lockpb::LockRequest;
+use keystead_tests::{Kind, Unary, both_kinds, eventually, http, keep_alive};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::site::{Site, put};
+use crate::conformance::requests::{self, grant};
 use crate::failures::streams::{end, watch};
 
 const UNDO: [&str; 3] = ["promote", "--force", "--bump-revision=0"];
@@ -150,8 +153,9 @@ async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check(
 
     for site in [&old, &new] {
         shows(site, "/metrics", "keystead_standby_two_primaries 1").await;
-        site.reports("accepts writes too").await;
     }
+    old.reports("refuses writes").await;
+    new.reports("is a primary too").await;
     shows(&old, "/health", "SUPERSEDED").await;
     shows(&old, "/readyz", "has taken over").await;
     shows(&new, "/health", r#""true""#).await;
@@ -159,6 +163,7 @@ async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check(
     old.succeed(0, &["resume"]).await;
     shows(&old, "/health", r#""true""#).await;
     shows(&new, "/health", "SUPERSEDED").await;
+    new.refuses(&["resume"], "made the primary later").await;
 }
 
 /// Checks that `takeover` costs the site the watches that require a leader, and no other.
@@ -182,9 +187,58 @@ async fn assert_superseded_by(site: &Site, takeover: impl Future) {
     assert_told(ended.expect("the watch ends").expect("an error"));
     assert_told(open(true).await.expect_err("a new watch is refused"));
     open(false).await.expect("a new watch without a leader");
-    put(&site.client(), "k", "superseded").await;
-    let response = lenient.message().await.expect("the stream is open");
-    assert_eq!(response.expect("a response").events.len(), 1);
+    assert!(lenient.message().now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn a_superseded_primary_refuses_writes_and_locks_until_it_is_resumed() {
+    let mut old = Site::keystead(1).await;
+    let new = old.standby(1).await;
+    let lock = |lease| LockRequest {
+        name: "lock".into(),
+        lease,
+    };
+    for lease in [1, 2] {
+        let granted = grant(lease, 3600).send(old.cluster.channel(0)).await;
+        granted.expect("a lease");
+    }
+    lock(1)
+        .send(old.cluster.channel(0))
+        .await
+        .expect("it is free");
+    let waiter = tokio::spawn(lock(2).send(old.cluster.channel(0)));
+    new.reached(3).await;
+
+    new.succeed(0, &["promote", "--force"]).await;
+    let ended = timeout(Duration::from_secs(60), waiter).await;
+    let mut refusals = vec![ended.expect("in time").expect("no panic").map(drop)];
+    // It remembers without the other site.
+    drop(new);
+    old.kill();
+    old.launch();
+    old.reports("has taken over").await;
+    let channel = || old.cluster.channel(0);
+    refusals.extend([
+        requests::put("k", "v").send(channel()).await.map(drop),
+        requests::get("k").send(channel()).await.map(drop),
+        grant(3, 3600).send(channel()).await.map(drop),
+        lock(1).send(channel()).await.map(drop),
+        keep_alive(channel(), 1).await.map(drop),
+    ]);
+    for refusal in refusals {
+        let status = refusal.expect_err("the site is superseded");
+        assert_eq!(
+            status.message(),
+            "etcdserver: rpc not supported for learner"
+        );
+    }
+
+    old.save().await;
+    old.succeed(0, &["resume"]).await;
+    requests::put("k", "v")
+        .send(channel())
+        .await
+        .expect("a put");
 }
 
 #[tokio::test]
