@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::builder::Resettable;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use keystead_config::Defaults;
 use keystead_supervisor::exit_on_signal_as_pid_1;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -115,7 +116,9 @@ pub fn run(args: &[OsString]) -> ExitCode {
         Command::Snapshot(Snapshot::Status(status)) => {
             printer().and_then(|printer| block_on(status.run(printer)))
         }
-        Command::Snapshot(Snapshot::Restore(restore)) => block_on(restore.run(NAME)),
+        Command::Snapshot(Snapshot::Restore(restore)) => {
+            block_on(restore.run(NAME, Defaults::Etcd))
+        }
         Command::Hashkv(hashkv) => {
             printer().and_then(|printer| block_on(hashkv.run(printer, timeout)))
         }

@@ -12,11 +12,12 @@ use keystead_backup::{
     Storage, Target, Time,
 };
 use keystead_checklist::Outcome;
-use keystead_server::{Config, snapshot};
+use keystead_config::Defaults;
+use keystead_server::snapshot;
 use keystead_supervisor::StopSignals;
 
 use crate::command_error::{CommandError, Exit, Result};
-use crate::commands::snapshot::NewMember;
+use crate::commands::snapshot::{NewMember, has_peers};
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
@@ -138,7 +139,8 @@ impl Backup {
         match self {
             Backup::Run(run) => run.run(Context::new(globals).await?).await,
             Backup::Restore(restore) => {
-                with_scratch(async |scratch| restore.run(program, scratch).await).await
+                with_scratch(async |scratch| restore.run(program, globals.defaults, scratch).await)
+                    .await
             }
             Backup::List(location) => {
                 let listing = backup::list(&location.open()?).await?;
@@ -175,7 +177,7 @@ impl Run {
 }
 
 impl Restore {
-    async fn run(self, program: &str, scratch: &Path) -> Result<()> {
+    async fn run(self, program: &str, defaults: Defaults, scratch: &Path) -> Result<()> {
         let target = match (self.revision, self.time) {
             (Some(revision), _) => Target::Revision(revision),
             (None, Some(timestamp)) => Target::Time(timestamp.time.into()),
@@ -195,8 +197,8 @@ impl Restore {
             anstream::eprintln!("Saved {keys} keys at revision {revision} to {file}");
             return Ok(());
         }
-        let bump = self.member.bump()?;
-        let Some((config, _guard)) = self.member.config(program).await? else {
+        let requested = self.member.requested_bump()?;
+        let Some((config, _guard)) = self.member.config(defaults).await? else {
             return Ok(());
         };
         if has_peers(&config)
@@ -212,6 +214,9 @@ impl Restore {
                  time zone, such as {example}, or restore each from one --snapshot-file"
             )));
         }
+        // etcd has no such command, so no script relies on its default.
+        let default_bump = || self.member.default_bump(&config, Defaults::Keystead);
+        let bump = requested.map_or_else(default_bump, Ok)?;
         let checked = snapshot::check_member(&config);
         checked.map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
         let file = scratch.join("restored.db");
@@ -228,7 +233,7 @@ impl Restore {
             bump,
             keep_leases: self.member.keep_leases,
         };
-        self.member.restore(program, config, what).await
+        self.member.restore(program, defaults, config, what).await
     }
 }
 
@@ -305,12 +310,6 @@ fn check_age(newest: Option<&Span>, now: Time, limit: Duration) -> Outcome {
     }
     let age = keystead_duration::format(Duration::from_secs(age.as_secs()));
     Outcome::Failed(format!("the newest state is {age} old: {last}"))
-}
-
-fn has_peers(config: &Config) -> bool {
-    let members = config.initial_cluster.iter().flat_map(|it| it.split(','));
-    let mut names = members.filter_map(|member| member.split_once('='));
-    names.any(|(name, _)| name != config.name)
 }
 
 fn warn(problems: &[Problem]) {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use keystead_client::Client;
-use keystead_config::{StandbySource, read_config_file, read_standby_source};
+use keystead_config::{Defaults, StandbySource, read_config_file, read_standby_source};
 use keystead_feed::{Standing, survey};
 use keystead_proto::internal::Role;
 use keystead_server::Config;
@@ -30,7 +30,7 @@ pub struct Recover {
     wal_dir: Option<PathBuf>,
     /// Add this to the revision, and compact all earlier ones. It must exceed the number of lost
     /// writes; 0 is only safe if this member has all writes
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, value_parser = clap::value_parser!(u64).range(..1 << 61))]
+    #[arg(long, value_name = "N", default_value_t = offline::LOST_REVISIONS, value_parser = clap::value_parser!(u64).range(..1 << 61))]
     bump_revision: u64,
     /// Let clients continue to renew their leases. Only safe if this member has all writes
     #[arg(long)]
@@ -48,7 +48,7 @@ impl Recover {
     pub fn run(self) -> Result<()> {
         let failed = |message: String| CommandError::new(Exit::Error, message);
         let config = match &self.config_file {
-            Some(path) => read_config_file(path).map_err(failed)?,
+            Some(path) => read_config_file(path, Defaults::Keystead).map_err(failed)?,
             None => Config {
                 data_dir: self.data_dir.unwrap_or_default(),
                 wal_dir: self.wal_dir,

@@ -33,7 +33,7 @@ pub fn build(flags: &FlagSet, defaults: Defaults) -> Result<Config, ConfigError>
     flags::http::apply(flags, &mut config)?;
     flags::auth::apply(flags, &mut config)?;
     flags::keystead::apply(flags, gates, &mut config)?;
-    flags::clustering::apply(flags, gates, &mut config)?;
+    flags::clustering::apply(flags, gates, defaults, &mut config)?;
     Ok(config)
 }
 
@@ -42,8 +42,8 @@ pub fn build(flags: &FlagSet, defaults: Defaults) -> Result<Config, ConfigError>
 ///
 /// # Errors
 /// Why that member would not start.
-pub fn read_config_file(path: &str) -> Result<Config, String> {
-    from_file(path, |flags| build(flags, Defaults::Keystead))
+pub fn read_config_file(path: &str, defaults: Defaults) -> Result<Config, String> {
+    from_file(path, |flags| build(flags, defaults))
 }
 
 /// Returns the other sites of the member that is started with `--config-file`, if it has any.
@@ -72,11 +72,11 @@ fn from_file<T>(
 ///
 /// # Errors
 /// The message with which that member would refuse to start.
-pub fn read_environment() -> Result<Config, String> {
+pub fn read_environment(defaults: Defaults) -> Result<Config, String> {
     let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
     let config = match read("keystead", std::iter::empty(), environment) {
-        Ok(flags) => build(&flags, Defaults::Keystead),
+        Ok(flags) => build(&flags, defaults),
         Err(ParseError::Invalid(error)) => Err(error),
         Err(ParseError::Help(_)) => unreachable!("only an argument asks for help"),
     };

@@ -37,6 +37,9 @@ pub struct Config {
     /// Whether to continue as the only member, for good, if the other members are lost. The log
     /// gets an entry that removes them. It acts at most once in a data directory.
     pub force_new_cluster: bool,
+    /// Whether the revision and the leases continue after that, as in etcd. Otherwise it ends them
+    /// as a recovery does.
+    pub force_keeps_history: bool,
     /// Whether to refuse membership changes that could cost the cluster its quorum.
     pub strict_reconfig_check: bool,
     /// The largest number of learners.
@@ -99,6 +102,7 @@ impl Config {
             }],
             permanent_peer_urls: None,
             force_new_cluster: false,
+            force_keeps_history: false,
             strict_reconfig_check: true,
             max_learners: 1,
             initial_corrupt_check: false,

@@ -44,7 +44,8 @@ pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};
 pub use restore::{
-    Bump, Restore, RestoreError, Restored, check_member, initial_members, restore, was_used,
+    Bump, Restore, RestoreError, Restored, check_member, clock_revision, initial_members, restore,
+    was_used,
 };
 pub(crate) use save::{Snapshot, Stamps};
 pub use status::{FileStatus, status};

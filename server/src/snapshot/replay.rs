@@ -267,7 +267,6 @@ impl Replay {
         out: &mut impl io::Write,
     ) -> Result<Restored, ReplayError> {
         self.settle()?;
-        let highest_revision = origin.highest_revision;
         let snapshot = Snapshot::take(
             || self.store.export(),
             1,
@@ -279,11 +278,7 @@ impl Replay {
         )?;
         snapshot.write(io::BufWriter::with_capacity(WRITE_BYTES, out))?;
         let (revision, keys) = (self.revision, self.keys);
-        Ok(Restored {
-            revision,
-            keys,
-            highest_revision,
-        })
+        Ok(Restored { revision, keys })
     }
 }
 

@@ -15,13 +15,14 @@ use std::mem;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row, Stamp, TableEntry};
 use keystead_proto::etcdserverpb::Member;
-use keystead_raft::first_applied_state;
+use keystead_raft::{LOST_REVISIONS, first_applied_state};
 use keystead_state::SnapshotTables;
 use keystead_state::timeline::is_fence;
 use keystead_storage::data_dir::{DataDir, DataDirError, Incarnation, RestoredDir, has_set_aside};
@@ -69,8 +70,38 @@ pub enum Bump {
     None,
     /// By this much, as in etcdutl. Two restores of one state then use the same revisions.
     By(u64),
-    /// To this revision, which must be above all that the file and its backup have.
+    /// To this revision.
     To(i64),
+    /// To this [revision of the clock](clock_revision), or far beyond those of the file and its
+    /// backup if they have passed it.
+    AtLeastTo(i64),
+}
+
+/// A revision that grows by 10,000 per second, as `date +%s0000` does. It exceeds those of a cluster
+/// that has written more slowly on average, however often that was restored.
+pub fn clock_revision() -> i64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    (now.as_micros() / 100) as i64
+}
+
+impl Bump {
+    /// The number of revisions to add to `last`, so that the result exceeds `highest`.
+    fn count(self, last: i64, highest: i64) -> Result<u64, RestoreError> {
+        let add = |to: i64, count| {
+            to.checked_add_unsigned(count)
+                .ok_or(RestoreError::Revision(to))
+        };
+        let revision = match self {
+            Self::None => return Ok(0),
+            Self::By(count) => add(last, count)?,
+            Self::AtLeastTo(revision) if revision <= highest => add(highest, LOST_REVISIONS)?,
+            Self::To(revision) | Self::AtLeastTo(revision) => revision,
+        };
+        match revision > highest {
+            true => Ok(revision.abs_diff(last)),
+            false => Err(RestoreError::UsedRevision(highest)),
+        }
+    }
 }
 
 /// What a restored member has.
@@ -80,8 +111,6 @@ pub struct Restored {
     pub revision: i64,
     /// The number of keys that exist at that revision.
     pub keys: u64,
-    /// The highest revision of the file, or of the backup that it comes from.
-    pub highest_revision: i64,
 }
 
 /// Why nothing was restored. No member starts on the data directory.
@@ -107,7 +136,8 @@ pub enum RestoreError {
     Revision(i64),
     /// The requested revision has been used.
     #[error(
-        "--bump-to-revision is too low: the cluster has reached revision {0}; choose one above that and all lost writes"
+        "the new revision is too low: the cluster has reached revision {0}; pass --bump-to-revision with one above that \
+         and all lost writes"
     )]
     UsedRevision(i64),
 }
@@ -219,14 +249,8 @@ pub(super) fn build(
         facts.tables.end_leases();
     }
     let in_backup = facts.origin.as_ref().map_or(0, |it| it.highest_revision);
-    let highest_revision = cut.revision.max(in_backup);
-    let bump = match what.bump {
-        Bump::None => 0,
-        Bump::By(count) => count,
-        Bump::To(revision) if revision > highest_revision => revision.abs_diff(cut.revision),
-        Bump::To(_) => return Err(RestoreError::UsedRevision(highest_revision)),
-    };
-    store.rows(last_row(&mut cut, last, bump)?)?;
+    let bump = what.bump.count(cut.revision, cut.revision.max(in_backup))?;
+    store.rows(last_row(&mut cut, last, bump))?;
     // Alarms concern the members of the old cluster, but may be the only warning about a file that
     // was not verified. Those of a promotion say nothing about the data.
     facts
@@ -234,11 +258,7 @@ pub(super) fn build(
         .alarms
         .retain(|it| what.skip_hash_check && !is_fence(it.member_id));
     let revision = cut.revision;
-    let restored = Restored {
-        revision,
-        keys,
-        highest_revision,
-    };
+    let restored = Restored { revision, keys };
     facts.tables.members.clear();
     let incarnation = incarnation(
         revision,
@@ -396,20 +416,39 @@ fn compacted(facts: &Facts) -> i64 {
 
 /// The row that a store needs at its newest revision, if the file has none there. It has no key, so
 /// no request finds it.
-fn last_row(cut: &mut Cut, last: i64, bump: u64) -> Result<Option<Row>, RestoreError> {
+fn last_row(cut: &mut Cut, last: i64, bump: u64) -> Option<Row> {
     if bump > 0 {
-        let bumped = i64::try_from(bump)
-            .ok()
-            .and_then(|bump| cut.revision.checked_add(bump));
-        cut.revision = bumped.ok_or(RestoreError::Revision(cut.revision))?;
+        cut.revision = cut.revision.saturating_add_unsigned(bump);
         cut.compacted = cut.revision;
     }
-    Ok((last < cut.revision && cut.revision > 1).then(|| Row {
+    (last < cut.revision && cut.revision > 1).then(|| Row {
         revision: Revision::new(cut.revision, 0),
         previous: None,
         // etcdutl writes no tombstone after a bump, and hashes include the row.
         tombstone: bump == 0,
         payload: Bytes::new(),
         stamp: Stamp::default(),
-    }))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bump_passes_every_revision_that_is_known_to_be_used() {
+        let (last, highest) = (10, 50);
+        for (bump, count) in [
+            (Bump::None, Some(0)),
+            (Bump::By(40), None),
+            (Bump::By(41), Some(41)),
+            (Bump::By(u64::MAX), None),
+            (Bump::To(50), None),
+            (Bump::To(51), Some(41)),
+            (Bump::AtLeastTo(50), Some(40 + LOST_REVISIONS)),
+            (Bump::AtLeastTo(60), Some(50)),
+        ] {
+            assert_eq!(bump.count(last, highest).ok(), count, "{bump:?}");
+        }
+    }
 }

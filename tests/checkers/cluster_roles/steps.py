@@ -76,7 +76,7 @@ class Steps:
         cluster.erase()
         cluster.is_etcd &= origin == "snapshot"
         cluster.source = None
-        flags = [*cluster.member_flags, *(BUMP if bump else [])]
+        flags = [*cluster.member_flags, *(BUMP if bump else ["--bump-revision=0"])]
         if origin == "snapshot":
             program = [str(ORACLE / "etcdutl")] if cluster.is_etcd else keystead()
             restore = run([*program, "snapshot", "restore", str(self.snapshots[-1]), *flags])

@@ -197,7 +197,7 @@ class Scenario:
             self.expect_current("a change")
             self.server.kill()
             shutil.rmtree(self.server.data)
-            command = ["snapshot", "restore", str(snapshot), "--data-dir", str(self.server.data)]
+            command = ["snapshot", "restore", str(snapshot), "--data-dir", str(self.server.data), "--bump-revision=0"]
             subprocess.run([os.environ["KEYSTEAD_BIN"], *command], check=True, capture_output=True)
         self.server.start()
         self.version, self.metadata = saved

@@ -126,7 +126,9 @@ impl Trial {
         let mut cluster = cluster.expect("only etcd may be missing");
         for member in 0..3 {
             let (server, mut restore) = (cluster.member(member), Command::new(keystead()));
-            restore.args(["snapshot", "restore"]).arg(empty_snapshot);
+            restore
+                .args(["snapshot", "restore", "--bump-revision=0"])
+                .arg(empty_snapshot);
             for flag in [
                 "name",
                 "data-dir",

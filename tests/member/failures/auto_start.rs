@@ -292,6 +292,7 @@ impl InitContainer {
         let log_path = member.directory().join("restore.log");
         let mut command = Command::new(keystead());
         command.args(["snapshot", "restore", file, "--skip-if-exists"]);
+        command.arg("--bump-to-revision=1000000");
         for flag in ["--name", "--data-dir", "--initial-advertise-peer-urls"] {
             command.args([flag, member.flag(flag)]);
         }

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{MemberAddRequest, MemberListRequest};
 use keystead_tests::{
-    Cluster, Kind, Link, Server, Unary, eventually, free_address, keystead, output_of,
+    Cluster, Kind, Link, Server, Unary, eventually, free_address, keep_alive, keystead, output_of,
 };
 
 use super::volumes::{copy, data, stops};
 use super::{TIMING, get, logs, put_eventually};
+use crate::conformance::requests::{grant, put};
 
 const OTHER_HISTORY: &str = "has another history than";
 
@@ -46,7 +47,7 @@ pub(super) fn save(cluster: &mut Cluster, name: &str) -> String {
 fn restore_with(server: &mut Server, file: &str, flags: &[&str]) {
     server.kill();
     server.wipe();
-    let mut arguments = vec!["snapshot", "restore", file];
+    let mut arguments = vec!["snapshot", "restore", file, "--bump-revision=0"];
     arguments.extend(flags.iter().flat_map(|flag| [*flag, server.flag(flag)]));
     let (restored, said) = run(&arguments);
     assert!(restored, "{said}");
@@ -173,6 +174,29 @@ async fn restored_members_form_a_cluster_only_with_the_same_state_and_only_once(
     // It has voted and acknowledged entries since.
     restore(cluster.member(2), &first);
     stops(cluster.member(2), OTHER_HISTORY).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_force_flag_raises_the_revision_and_ends_leases_except_under_etcds_name() {
+    for is_etcd in [false, true] {
+        let mut server = Server::keystead().await;
+        grant(1, 3600)
+            .send(server.channel())
+            .await
+            .expect("a lease");
+        server.kill();
+        if is_etcd {
+            server.run_as_etcd();
+        }
+        server.launch_with(&["--force-new-cluster".to_owned()], &BTreeMap::new());
+        server.response_or_end().await.expect("it starts");
+
+        let written = put("k", "v").send(server.channel()).await.expect("a put");
+        let revision = written.header.expect("a header").revision;
+        assert_eq!(revision, if is_etcd { 2 } else { 1_000_000_002 });
+        let ttl = keep_alive(server.channel(), 1).await.expect("a response");
+        assert_eq!(ttl > 0, is_etcd);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

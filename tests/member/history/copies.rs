@@ -87,7 +87,7 @@ async fn a_standby_and_a_restored_backup_have_the_authors_and_a_plain_snapshot_h
     let data = source.directory().join("restored");
     ok(
         &source,
-        "backup verify backup; backup restore backup --data-dir restored",
+        "backup verify backup; backup restore backup --data-dir restored --bump-revision 0",
     )
     .await;
     let mut restored = Server::keystead_at(&data, &[]);

@@ -1,9 +1,10 @@
 //! A cluster that lost all its members comes back from one file.
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use keystead_proto::etcdserverpb::RangeRequest;
-use keystead_tests::{Cluster, Kind, TINY_LIMITS, Unary, keystead, optional_oracle};
+use keystead_tests::{Cluster, Kind, TINY_LIMITS, Unary, keystead, optional_oracle, output_of};
 use tempfile::TempDir;
 
 use super::{restore, save};
@@ -43,6 +44,36 @@ async fn assert_recovered(cluster: &mut Cluster, revision: i64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_cluster_is_recovered_from_one_file() {
     recover_with([&keystead(); 3]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn several_members_need_one_new_revision_and_the_refusal_prints_it() {
+    let (mut cluster, _directory, file, lost) = lost_cluster().await;
+    let mut command = Command::new(keystead());
+    command.args(["snapshot", "restore"]).arg(&file);
+    for flag in [
+        "--name",
+        "--data-dir",
+        "--initial-cluster",
+        "--initial-advertise-peer-urls",
+    ] {
+        command.args([flag, cluster.member(0).flag(flag)]);
+    }
+    let refused = output_of(&mut command);
+    assert!(!refused.status.success(), "{refused:?}");
+    let said = String::from_utf8_lossy(&refused.stderr);
+    let (_, advice) = said.split_once("--bump-to-revision ").expect("a revision");
+    let (printed, _) = advice.split_once('.').expect("a sentence");
+
+    for member in 0..3 {
+        let bump = ["--bump-to-revision", printed];
+        let restored = restore(&keystead(), cluster.member(member), &file, &bump);
+        assert!(restored.status.success(), "{restored:?}");
+        cluster.member(member).launch();
+    }
+    let revision = printed.parse().expect("a number");
+    assert!(revision > lost + BUMP);
+    assert_recovered(&mut cluster, revision).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,7 +16,7 @@ use keystead_proto::etcdserverpb::{
     AuthUserListRequest, AuthenticateRequest, HashKvRequest, LeaseLeasesRequest,
     LeaseTimeToLiveRequest, RangeRequest,
 };
-use keystead_tests::{Server, Session, Unary, keystead, output_of};
+use keystead_tests::{Server, Session, Unary, keeping_history, keystead, output_of};
 
 use crate::conformance::requests::everything;
 
@@ -42,7 +42,10 @@ fn save(server: &Server, file: &Path) {
 /// Restores the data directory of a stopped server with `keystead`, or with `etcdutl`.
 fn restore(program: &Path, server: &Server, file: &Path, more: &[&str]) -> Output {
     let mut command = Command::new(program);
-    command.args(["snapshot", "restore"]).arg(file).args(more);
+    command
+        .args(["snapshot", "restore"])
+        .arg(file)
+        .args(keeping_history(more));
     let flags = [
         "--name",
         "--data-dir",

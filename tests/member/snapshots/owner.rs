@@ -46,7 +46,9 @@ async fn offline_commands_keep_the_owner_of_the_directory() {
     keeps_owner("hashkv cluster/m1/data");
     keeps_owner("recover --config-file cluster/m1/keystead.yaml --yes");
     fs::remove_dir_all(dir.join("data")).expect("removed");
-    keeps_owner("snapshot restore saved.db --config-file cluster/m1/keystead.yaml");
+    keeps_owner(
+        "snapshot restore saved.db --config-file cluster/m1/keystead.yaml --bump-revision 0",
+    );
     keeps_owner("snapshot restore saved.db --data-dir cluster/m1/new/data");
 
     fs::create_dir(dir.join("private")).expect("created");

@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use keystead_config::{parse_urls, read_config_file, read_environment};
+use keystead_config::{Defaults, parse_urls, read_config_file, read_environment};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Bump, Progress, RestoreError, Restored};
 use keystead_server::{BootstrapError, Config, RestoreGuard, offline, snapshot};
@@ -126,18 +126,18 @@ pub struct NewMember {
     #[arg(long, value_name = "URLS", default_value = DEFAULT_PEER_URL)]
     initial_advertise_peer_urls: String,
     /// Increase the revision by this much, so that clients notice that writes were lost. Needs
-    /// --mark-compacted
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    bump_revision: u64,
+    /// --mark-compacted, except that 0 keeps the revision and the history
+    #[arg(long, value_name = "N")]
+    bump_revision: Option<u64>,
     /// Compact all revisions before the increased one. Needs --bump-revision
     #[arg(long)]
     mark_compacted: bool,
-    /// Continue at this revision, and compact all earlier ones. Give all members one result of
-    /// `date +%s0000`, so that fencing tokens rise with every restore
+    /// Continue at this revision, and compact all earlier ones. Several members need the same one,
+    /// such as a result of `date +%s0000` [default: from the clock, for a single member]
     #[arg(long, value_name = "N", conflicts_with = "bump_revision", value_parser = clap::value_parser!(i64).range(2..1 << 62))]
     bump_to_revision: Option<i64>,
-    /// Let clients continue to renew their leases. Only safe if nothing was written after the
-    /// restored state
+    /// Let clients continue to renew their leases, and keep the revision unless a flag raises it.
+    /// Only safe if nothing was written after the restored state
     #[arg(long)]
     pub(super) keep_leases: bool,
 }
@@ -161,7 +161,7 @@ impl Snapshot {
                     .run(Printer::new(&globals.write_out, globals.hex)?)
                     .await
             }
-            Snapshot::Restore(restore) => restore.run(program).await,
+            Snapshot::Restore(restore) => restore.run(program, globals.defaults).await,
         }
     }
 }
@@ -194,7 +194,7 @@ impl Verify {
                 ..snapshot::Restore::default()
             };
             let restoring = with_bar(move |progress| snapshot::restore(&config, &what, progress));
-            let Restored { keys, revision, .. } = restoring.await?;
+            let Restored { keys, revision } = restoring.await?;
             let text = format!("The snapshot can be restored. Keys: {keys}, revision: {revision}");
             printer.text_or_json(&text, &json!({ "keys": keys, "revision": revision }))
         };
@@ -259,31 +259,32 @@ fn snapshot_file(name: &str) -> Result<PathBuf> {
 
 impl Restore {
     /// `program` is the name by which this program was called.
-    pub async fn run(self, program: &str) -> Result<()> {
+    pub async fn run(self, program: &str, defaults: Defaults) -> Result<()> {
         if self.member.skip_if_cluster_exists {
             // It may wait indefinitely, and the first process of a container ignores signals that
             // it does not handle.
-            return interruptible(self.restore(program)).await;
+            return interruptible(self.restore(program, defaults)).await;
         }
-        self.restore(program).await
+        self.restore(program, defaults).await
     }
 
-    async fn restore(self, program: &str) -> Result<()> {
+    async fn restore(self, program: &str, defaults: Defaults) -> Result<()> {
         let [file] = &self.args[..] else {
             return Err(CommandError::arguments(
                 "snapshot restore requires exactly one argument",
             ));
         };
-        let bump = self.member.bump()?;
+        let requested = self.member.requested_bump()?;
         if self.initial_memory_map_size != 0 {
             anstream::eprintln!(
                 "Warning: --initial-memory-map-size is ignored: the store sets the size itself"
             );
         }
         let file = snapshot_file(file)?;
-        let Some((config, _guard)) = self.member.config(program).await? else {
+        let Some((config, _guard)) = self.member.config(defaults).await? else {
             return Ok(());
         };
+        let bump = requested.map_or_else(|| self.member.default_bump(&config, defaults), Ok)?;
         with_input(file, async |file| {
             let what = snapshot::Restore {
                 file,
@@ -291,7 +292,7 @@ impl Restore {
                 bump,
                 keep_leases: self.member.keep_leases,
             };
-            self.member.restore(program, config, what).await
+            self.member.restore(program, defaults, config, what).await
         })
         .await
     }
@@ -315,32 +316,48 @@ fn restore_as_etcdutl(
 }
 
 impl NewMember {
-    /// How to increase the revision.
-    pub fn bump(&self) -> Result<Bump> {
+    /// How the flags increase the revision, if they say.
+    pub fn requested_bump(&self) -> Result<Option<Bump>> {
         if let Some(revision) = self.bump_to_revision {
-            return Ok(Bump::To(revision));
+            return Ok(Some(Bump::To(revision)));
         }
-        if self.mark_compacted != (self.bump_revision > 0) {
+        if self.mark_compacted != self.bump_revision.is_some_and(|count| count > 0) {
             return Err(CommandError::arguments(
                 "--bump-revision and --mark-compacted can only be used together",
             ));
         }
-        Ok(match self.bump_revision {
+        Ok(self.bump_revision.map(|count| match count {
             0 => Bump::None,
             count => Bump::By(count),
-        })
+        }))
+    }
+
+    /// Makes fencing tokens rise, unless the user has declared that no write is lost.
+    pub fn default_bump(&self, config: &Config, defaults: Defaults) -> Result<Bump> {
+        if defaults == Defaults::Etcd || self.keep_leases {
+            return Ok(Bump::None);
+        }
+        let revision = snapshot::clock_revision();
+        if has_peers(config) {
+            return Err(CommandError::arguments(format!(
+                "all members must continue at one new revision, so that fencing tokens rise: give each of them \
+                 --bump-to-revision {revision}. If no write is lost, --bump-revision 0 keeps the revision"
+            )));
+        }
+        Ok(Bump::AtLeastTo(revision))
     }
 
     /// Restores the member with a progress bar, and says how to start it.
     pub async fn restore(
         &self,
         program: &str,
+        defaults: Defaults,
         config: Config,
         what: snapshot::Restore,
     ) -> Result<()> {
-        let server = match program {
-            "keystead" => "keystead serve",
-            _ => "etcd",
+        let server = match defaults {
+            Defaults::Keystead => "keystead serve",
+            Defaults::Etcd => "etcd",
         };
         let dir = config.data_dir.display().to_string();
         let flags = match &self.config_file {
@@ -348,7 +365,7 @@ impl NewMember {
             None => format!("--name {} --data-dir {dir}", config.name),
         };
         let members = snapshot::initial_members(&config).map_or(Vec::new(), |(_, members)| members);
-        let (owner, is_bumped) = (NewOwner::of(&config.data_dir), what.bump != Bump::None);
+        let owner = NewOwner::of(&config.data_dir);
         let restored = match program {
             "etcdutl" => {
                 with_bar(move |progress| restore_as_etcdutl(&config, &what, progress)).await?
@@ -358,17 +375,7 @@ impl NewMember {
         if let Some(owner) = owner {
             owner.apply();
         }
-        let Restored {
-            keys,
-            revision,
-            highest_revision,
-        } = restored;
-        if is_bumped && revision <= highest_revision {
-            anstream::eprintln!(
-                "Warning: the backup has revisions up to {highest_revision}, so fencing tokens will go back. To prevent \
-                 that, restore with --bump-to-revision instead"
-            );
-        }
+        let Restored { keys, revision } = restored;
         anstream::eprintln!(
             "Restored {keys} keys at revision {revision} to {dir}. Start the member with `{server} {flags}`"
         );
@@ -385,11 +392,14 @@ impl NewMember {
 
     /// The member as `keystead serve` would start it in a new cluster. `None` if it needs no
     /// restore.
-    pub async fn config(&self, program: &str) -> Result<Option<(Config, Option<RestoreGuard>)>> {
+    pub async fn config(
+        &self,
+        defaults: Defaults,
+    ) -> Result<Option<(Config, Option<RestoreGuard>)>> {
         let failed = |message| CommandError::new(Exit::Error, message);
         let config = match &self.config_file {
-            Some(file) => read_config_file(file).map_err(failed)?,
-            None => self.config_from_flags(program)?,
+            Some(file) => read_config_file(file, defaults).map_err(failed)?,
+            None => self.config_from_flags(defaults)?,
         };
         if config.discovery.is_some() {
             return Err(failed(
@@ -420,21 +430,15 @@ impl NewMember {
         Ok(None)
     }
 
-    fn config_from_flags(&self, program: &str) -> Result<Config> {
+    fn config_from_flags(&self, defaults: Defaults) -> Result<Config> {
         let urls = parse_urls(&self.initial_advertise_peer_urls);
         let urls = urls.map_err(|message| CommandError::new(Exit::Error, message))?;
-        // The default directory is that of the server which is called in the same way.
-        let suffix = match program {
-            "keystead" => "keystead",
-            _ => "etcd",
-        };
         // As in etcdutl, an empty value counts as none.
         let non_empty =
             |dir: &Option<OsString>| dir.clone().filter(|dir| !dir.is_empty()).map(PathBuf::from);
-        let data_dir =
-            non_empty(&self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
+        let data_dir = non_empty(&self.data_dir).unwrap_or_else(|| defaults.data_dir(&self.name));
         let base = match self.skip_if_cluster_exists {
-            true => read_environment().map_err(CommandError::arguments)?,
+            true => read_environment(defaults).map_err(CommandError::arguments)?,
             false => Config::default(),
         };
         Ok(Config {
@@ -451,6 +455,13 @@ impl NewMember {
             ..Config::default()
         })
     }
+}
+
+/// Whether the restored cluster has other members, which must get the same state.
+pub fn has_peers(config: &Config) -> bool {
+    let members = config.initial_cluster.iter().flat_map(|it| it.split(','));
+    let mut names = members.filter_map(|member| member.split_once('='));
+    names.any(|(name, _)| name != config.name)
 }
 
 /// Waits for the other members, and prints each new reason for that. `None` if they have a cluster.

@@ -7,6 +7,7 @@ use keystead_server::config::{ClusterState, DEFAULT_CLIENT_URL, DEFAULT_PEER_URL
 
 use super::gates::{self, Gates};
 use crate::addresses::{advertised, urls};
+use crate::defaults::Defaults;
 use crate::flag::{Flag, derived, field, flag, renamed};
 use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::Kind;
@@ -61,7 +62,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "force-new-cluster",
         |config| &mut config.consensus.force_new_cluster,
-        "Makes this member a cluster of its own with its data, once. Prefer `keystead recover`, which checks first",
+        "Makes this member a cluster of its own with its data, once, and raises the revision. Prefer `keystead recover`, which checks first",
     ),
     derived(
         "advertise-client-urls",
@@ -76,7 +77,13 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// etcd's message for a URL that cannot be advertised or is missing, or for an unknown state.
-pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), ConfigError> {
+pub fn apply(
+    flags: &FlagSet,
+    gates: Gates,
+    defaults: Defaults,
+    config: &mut Config,
+) -> Result<(), ConfigError> {
+    config.consensus.force_keeps_history = defaults == Defaults::Etcd;
     config.advertise_peer_urls = advertised(flags, "initial-advertise-peer-urls")?;
     config.advertise_client_urls = advertised(flags, "advertise-client-urls")?;
     if gates.set_member_local_addr && config.peer_tls.is_some() {

@@ -2,11 +2,11 @@
 //! `keystead recover` (`recovery.rs`) and `--force-new-cluster` share it.
 //!
 //! Before anything reads the log, it gets an entry whose membership contains only this member.
-//! `keystead recover` puts a `Recovery` record before it. All earlier entries are kept, committed
-//! or not, because they may have been acknowledged to a client. The member begins a new
-//! incarnation, so the others, which lack the new entries, can never take part in its cluster. Its
-//! origin is the id of the former incarnation, by which they can tell a recovery of their own
-//! cluster from an unrelated one.
+//! A `Recovery` record precedes it, unless the revision and the leases are to continue. All earlier
+//! entries are kept, committed or not, because they may have been acknowledged to a client. The
+//! member begins a new incarnation, so the others, which lack the new entries, can never take part
+//! in its cluster. Its origin is the id of the former incarnation, by which they can tell a recovery
+//! of their own cluster from an unrelated one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,6 +32,9 @@ pub(super) const READ_BYTES: usize = 4 << 20;
 /// More elections than the lost members can have held without the survivor. It raises the term even
 /// if the [clock](clock_term) is behind.
 const LOST_TERMS: u64 = 100_000;
+
+/// More revisions than the lost members can have written without the survivor.
+pub const LOST_REVISIONS: u64 = 1_000_000_000;
 
 /// Why the recovery failed. It is safe to repeat.
 #[derive(Debug, thiserror::Error)]
@@ -59,6 +62,22 @@ impl From<DecodeError> for ForceError {
     fn from(error: DecodeError) -> Self {
         Self::Decode(error.to_string())
     }
+}
+
+/// What `--force-new-cluster` gives up, because the member may lack writes.
+pub(super) fn loss_by_flag(config: &Config) -> Option<HistoryLoss> {
+    if config.force_keeps_history {
+        tracing::warn!(
+            "--force-new-cluster keeps the revision and the leases: if this member lacks writes, a lock can have two \
+             holders and watchers can miss events; `keystead recover` prevents that"
+        );
+        return None;
+    }
+    Some(HistoryLoss {
+        timeline_id: random_id(),
+        bump_revision: LOST_REVISIONS,
+        keep_leases: false,
+    })
 }
 
 /// Makes the member a cluster of its own, and records that in its data directory.

@@ -185,11 +185,8 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
              `keystead recover` if the quorum is lost again"
         );
     } else if config.force_new_cluster {
-        tracing::warn!(
-            "--force-new-cluster keeps the revision and the leases: if this member lacks writes, a lock can have two \
-             holders and watchers can miss events; `keystead recover` prevents that"
-        );
-        force_new_cluster::force(config, &wal, &mut recovered, applied_state.as_ref(), None)
+        let loss = force_new_cluster::loss_by_flag(config);
+        force_new_cluster::force(config, &wal, &mut recovered, applied_state.as_ref(), loss)
             .await?;
     }
     let store = opened.store;

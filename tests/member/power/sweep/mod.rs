@@ -296,7 +296,9 @@ fn save(server: &Server) -> PathBuf {
 
 fn restore(program: &Path, file: &Path, data_dir: &Path) -> bool {
     let mut command = Command::new(program);
-    command.args(["snapshot", "restore"]).arg(file);
+    command
+        .args(["snapshot", "restore", "--bump-revision=0"])
+        .arg(file);
     succeeds(command.arg("--data-dir").arg(data_dir))
 }
 

@@ -24,7 +24,8 @@ use std::process::{Command, Output};
 use std::{fs, slice};
 
 use keystead_tests::{
-    Kind, Process, Server, Session, Unary, eventually, free_address, keystead, metric, output_of,
+    Kind, Process, Server, Session, Unary, eventually, free_address, keeping_history, keystead,
+    metric, output_of,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -145,7 +146,10 @@ impl Destination {
 
     /// Restores the data directory of a stopped server.
     fn restore_to(&self, server: &Server, more: &[&str]) -> Output {
-        self.run("restore", &[&member_flags(server), more].concat())
+        self.run(
+            "restore",
+            &[member_flags(server), keeping_history(more)].concat(),
+        )
     }
 
     /// Restores a new member, and starts it.

@@ -5,7 +5,7 @@ use std::process::Command;
 use keystead_proto::etcdserverpb::{AuthRoleAddRequest, AuthRoleListRequest, LeaseLeasesRequest};
 use keystead_tests::{Cluster, Kind, Server, Session, oracle, output_of};
 
-use super::{Destination, assert_says, errors, keys, write};
+use super::{Destination, assert_says, errors, keys, member_flags, write};
 use crate::conformance::requests::{compact, delete_range, grant};
 
 #[tokio::test]
@@ -139,10 +139,10 @@ async fn revisions_rise_when_one_state_is_restored_again() {
     let (destination, mut source) = (Destination::new(), Server::keystead().await);
     write(&source, "a").await;
     destination.recording(&source, &[]).await.stop().await;
+    source.kill();
+    source.wipe();
     for revision in [FIRST, FIRST + 10_000] {
         let flags = ["--revision=2", &format!("--bump-to-revision={revision}")];
-        source.kill();
-        source.wipe();
         assert!(destination.restore_to(&source, &flags).status.success());
         source.restart().await;
         let recorder = destination.recording(&source, &[]).await;
@@ -154,12 +154,27 @@ async fn revisions_rise_when_one_state_is_restored_again() {
         let refused = errors(&destination.restore_to(&source, &flags));
         assert_says(&refused, &format!("has reached revision {}", revision + 1));
         let flags = ["--revision=2", "--bump-revision=1000", "--mark-compacted"];
-        assert_says(
-            &errors(&destination.restore_to(&source, &flags)),
-            "fencing tokens will go back",
-        );
+        let refused = destination.restore_to(&source, &flags);
+        assert_says(&errors(&refused), "the new revision is too low");
     }
     destination.verify();
+}
+
+#[tokio::test]
+async fn revisions_rise_with_every_restore_that_has_no_flag() {
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
+    write(&source, "a").await;
+    destination.recording(&source, &[]).await.stop().await;
+    let mut highest = write(&source, "lost").await;
+    for _ in 0..2 {
+        source.kill();
+        source.wipe();
+        let restored = destination.run("restore", &member_flags(&source));
+        assert!(restored.status.success(), "{restored:?}");
+        source.restart().await;
+        let revision = write(&source, "lost").await;
+        assert!(revision > std::mem::replace(&mut highest, revision));
+    }
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, KeyRange, KeyValue, Permission, Range};
-use keystead_tests::{Cluster, Kind, eventually, keystead, oracle, output_of};
+use keystead_tests::{Cluster, Kind, eventually, keeping_history, keystead, oracle, output_of};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -165,7 +165,10 @@ impl Site {
             Kind::Keystead => keystead(),
             Kind::Etcd => oracle("etcdutl").expect("it is built with etcd"),
         });
-        restore.args(["snapshot", "restore"]).arg(file).args(flags);
+        restore
+            .args(["snapshot", "restore"])
+            .arg(file)
+            .args(keeping_history(flags));
         let server = self.cluster.member(0);
         server.kill();
         server.wipe();
