@@ -67,7 +67,9 @@ struct Start {
 
 /// Builds the configuration and starts the log.
 fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
-    let mut config = keystead_config::build(flags, Defaults::of(program))?;
+    let defaults = Defaults::of(program);
+    let mut config = keystead_config::build(flags, defaults)?;
+    keystead_config::check_data_dir(flags, &config)?;
     config.commit = version::COMMIT;
     let source = keystead_config::standby_source(flags)?.map(connect_options);
     if let Some(tls) = source.as_ref().map(|source| source.tls.clone()) {
@@ -87,20 +89,22 @@ fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
         stops_with_stdin: flags.switch(STOP_WITH_STDIN)?,
         is_standalone: flags.file.is_none() && flags.get("initial-cluster").is_none(),
     };
-    let mut defaults = LogOptions::default();
+    let mut log = LogOptions::default();
     if quiets_log {
-        defaults.level = "warn";
+        log.level = "warn";
     }
     // Called as `etcd`, log in JSON by default: programs may read the log, even from a terminal.
-    defaults.format = (program == "etcd").then_some("json");
-    keystead_logging::start(&keystead_config::log_options(flags, &defaults)?)?;
+    log.format = (defaults == Defaults::Etcd).then_some("json");
+    keystead_logging::start(&keystead_config::log_options(flags, &log)?)?;
     keystead_server::abort_on_panic();
-    if let Some(path) = &flags.file {
-        info!(
+    match (&flags.file, defaults) {
+        (Some(path), Defaults::Keystead) => info!(path, "loaded server configuration"),
+        (Some(path), Defaults::Etcd) => info!(
             path,
             "loaded server configuration, other configuration command line flags and environment variables will be \
              ignored if provided"
-        );
+        ),
+        (None, _) => {}
     }
     for warning in keystead_config::warnings(flags, &start.config) {
         warn!("{}", redact(&warning));

@@ -13,6 +13,7 @@ use crate::flag::Effect;
 use crate::flag_set::{self, ConfigError, FlagSet, Origin, variable};
 use crate::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
 use crate::security_settings::concerns_security;
+use crate::unknown_settings::intended_flag;
 use crate::value::{self, Kind};
 
 /// A default for the retention that leaves the history of an existing cluster alone.
@@ -180,8 +181,8 @@ fn read_all(
     if let Some(path) = file.or_else(|| variables.remove(&variable(CONFIG_FILE))) {
         let mut flags = file::read(&path)?;
         refuse_ignored_security(&flags, &arguments, &variables)?;
-        let warnings = overridden(&flags, &arguments, &variables);
-        flags.warnings.extend(warnings);
+        let mistakes = overridden(&flags, &arguments, &variables);
+        flags.mistakes.extend(mistakes);
         return Ok(flags);
     }
     for (name, text) in arguments {
@@ -219,26 +220,32 @@ fn refuse_ignored_security(
     Ok(())
 }
 
-/// A warning for each flag or environment variable that asks for something else than the
+/// A message for each flag or environment variable that asks for something else than the
 /// configuration file.
 fn overridden(
     file: &FlagSet,
     arguments: &[(&str, &str)],
     variables: &BTreeMap<String, String>,
 ) -> Vec<String> {
-    let names = TABLE
-        .names()
-        .filter(|(name, _)| ![CONFIG_FILE, VERSION].contains(name));
-    let warnings = names.filter_map(|(name, flag)| {
+    // The container image always passes the last one.
+    let exempt = [CONFIG_FILE, VERSION, "default-listen-client-urls"];
+    let names = TABLE.names().filter(|(name, flag)| {
+        matches!(flag.effect, Effect::Configures(_)) && !exempt.contains(name)
+    });
+    let messages = names.filter_map(|(name, flag)| {
         let (written, text) = flag_or_variable(name, arguments, variables)?;
+        let in_file = file.get_or_default(flag.name);
+        let is_same = match flag.kind() {
+            Kind::Switch => value::switch(text) == value::switch(&in_file),
+            _ => text == in_file,
+        };
         let advice = match name {
             "force-new-cluster" => "use `keystead recover --config-file`",
-            _ => "set it in the file",
+            _ => "move it into the file, or remove it",
         };
-        (text != file.get_or_default(flag.name))
-            .then(|| format!("{written} is ignored because a configuration file is used: {advice}"))
+        (!is_same).then(|| format!("{written} has no effect with a configuration file: {advice}"))
     });
-    warnings.collect()
+    messages.collect()
 }
 
 /// The flag `name` as it was written, or else its environment variable, with its last value.
@@ -272,10 +279,19 @@ fn read_variables(
         }
         flags.take(name, &text, Origin::Variable)?;
     }
-    let unknown = variables.into_keys();
-    flags
-        .warnings
-        .extend(unknown.map(|name| format!("unrecognized environment variable {name}")));
+    for name in variables.into_keys() {
+        let unknown = format!("unrecognized environment variable {name}");
+        match name
+            .strip_prefix("ETCD_")
+            .and_then(intended_flag)
+            .map(variable)
+        {
+            Some(known) => flags
+                .mistakes
+                .push(format!("{unknown}: correct it to {known}, or unset it")),
+            None => flags.warnings.push(unknown),
+        }
+    }
     Ok(())
 }
 
@@ -473,6 +489,38 @@ mod tests {
     }
 
     #[test]
+    fn a_misspelled_variable_is_a_mistake_but_those_of_other_software_are_not() {
+        for (name, is_mistake) in [
+            ("ETCD_DATADIR", true),
+            ("ETCD_DATA_DRI", true),
+            ("ETCD_CLIENT_CERT_AUHT", true),
+            ("ETCD_LISTEN_CLIENT_URL", true),
+            ("ETCD_PORT", false),
+            ("ETCD_HOME", false),
+            ("ETCD_LOG_OUTPUT", false),
+            ("ETCD_LOCK_KEY", false),
+        ] {
+            let mistakes = flags(&[], &[(name, "a")]).expect(name).mistakes;
+            assert_eq!(!mistakes.is_empty(), is_mistake, "{name}: {mistakes:?}");
+        }
+    }
+
+    #[test]
+    fn a_setting_alongside_the_file_is_no_mistake_if_it_would_change_nothing() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, "name: m1\nenable-ui: false").expect("written");
+        let with_file = format!("--config-file={}", file.path().display());
+        let args = [
+            &with_file,
+            "--name=m1",
+            "--snapshot-count=5",
+            "--default-listen-client-urls=http://0.0.0.0:2379",
+        ];
+        let flags = flags(&args, &[("ETCD_ENABLE_UI", "False")]).expect("valid");
+        assert_eq!(flags.mistakes, [""; 0]);
+    }
+
+    #[test]
     fn invalid_flags_are_refused_with_gos_messages() {
         for (args, message) in [
             (
@@ -538,7 +586,7 @@ mod tests {
             (None, Some("9"))
         );
         assert_eq!(flags.file.as_deref(), Some(path));
-        let named = Vec::from_iter(flags.warnings.iter().filter_map(|it| it.split(' ').next()));
+        let named = Vec::from_iter(flags.mistakes.iter().filter_map(|it| it.split(' ').next()));
         assert_eq!(named, ["--name", "--force-new-cluster"]);
     }
 

@@ -34,7 +34,25 @@ pub fn build(flags: &FlagSet, defaults: Defaults) -> Result<Config, ConfigError>
     flags::auth::apply(flags, &mut config)?;
     flags::keystead::apply(flags, gates, &mut config)?;
     flags::clustering::apply(flags, gates, defaults, &mut config)?;
+
+    let mistakes = mistakes(flags, &config);
+    if defaults == Defaults::Keystead && !mistakes.is_empty() {
+        return Err(mistakes.join(". ").into());
+    }
     Ok(config)
+}
+
+/// The settings that would be ignored, although the member would then keep its data elsewhere, or
+/// protect it less, than its operator believes. etcd starts with them, so with its defaults they are
+/// only warnings.
+fn mistakes(flags: &FlagSet, config: &Config) -> Vec<String> {
+    [
+        flags.mistakes.clone(),
+        flags::member::mistakes(flags),
+        flags::tls::mistakes(flags, config),
+        flags::auth::mistakes(flags, config),
+    ]
+    .concat()
 }
 
 /// The member that `keystead serve --config-file` would start, for the commands that work on its
@@ -86,6 +104,7 @@ pub fn read_environment(defaults: Defaults) -> Result<Config, String> {
 /// Returns a warning for each flag or gate that does nothing in `config`.
 pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     [
+        mistakes(flags, config),
         flags.warnings.clone(),
         flags::gates::warnings(flags),
         flags::member::warnings(flags),
@@ -95,7 +114,6 @@ pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
         flags::features::warnings(flags, config),
         flags::auto_compaction::warnings(flags, config),
         flags::logging::warnings(flags, config),
-        flags::auth::warnings(flags, config),
         flags::keystead::warnings(flags, config),
         flags::clustering::warnings(flags, config),
         flags::standby::warnings(flags),

@@ -12,11 +12,13 @@ use super::{config, value};
 /// Sets of other flags, which some flags need and others cannot be used with.
 const CONTEXTS: [&str; 11] = [
     "",
-    "cert-file=a key-file=a peer-cert-file=a peer-key-file=a",
+    "cert-file=a key-file=a peer-cert-file=a peer-key-file=a listen-metrics-urls=https://localhost:1 \
+     listen-peer-urls=https://localhost:2",
     "cert-file=a key-file=a client-cert-auth=true",
     "cert-file=a key-file=a peer-cert-file=a peer-key-file=a peer-client-cert-file=a peer-client-key-file=a \
-     client-cert-file=a client-key-file=a",
-    "auto-tls=true peer-auto-tls=true discovery-srv=a.test auth-token=",
+     client-cert-file=a client-key-file=a listen-peer-urls=https://localhost:2",
+    "auto-tls=true peer-auto-tls=true discovery-srv=a.test auth-token= listen-metrics-urls=https://localhost:1 \
+     listen-peer-urls=https://localhost:2",
     "discovery-endpoints=a:1 discovery-token=a",
     "discovery-endpoints=a:1 discovery-token=a discovery-user=a:a discovery-cert=a discovery-key=a \
      discovery-insecure-transport=false",
@@ -29,6 +31,9 @@ const CONTEXTS: [&str; 11] = [
 
 /// Flags that are accepted for etcd's sake and always cause a warning.
 const NEVER_USED: [&str; 2] = ["client-cert-file", "client-key-file"];
+
+/// Flags that act only on an `https://` URL, which no context can have without a certificate.
+const NEED_HTTPS: [&str; 2] = ["auto-tls", "peer-auto-tls"];
 
 /// The first two are read before all others, in `args.rs`. The third asks for what is always so,
 /// and causes a warning if it is false. `args.rs` turns the last two into the flags for the
@@ -75,7 +80,8 @@ fn outcome(settings: &str) -> Result<(String, String), ConfigError> {
         let (name, text) = setting.split_once('=').expect("a name and a value");
         assert!(flags.take(name, text, Origin::Flag)?, "{name} is unknown");
     }
-    let config = config::build(&flags, crate::Defaults::Keystead)?;
+    // The other defaults refuse some of what these warn of.
+    let config = config::build(&flags, crate::Defaults::Etcd)?;
     let log = flags::logging::log(&flags, &LogOptions::default())?;
     let source = flags::standby::source(&flags)?;
     let stops = flags.switch(STOP_WITH_STDIN)?;
@@ -105,8 +111,8 @@ fn every_flag_changes_the_member_or_causes_a_warning_or_is_refused() {
                 failures.push(format!("--{setting} is ignored beside {context:?}"));
             }
         }
-        let promises_effect =
-            matches!(flag.effect, Effect::Configures(_)) && !NEVER_USED.contains(&name);
+        let promises_effect = matches!(flag.effect, Effect::Configures(_))
+            && ![NEVER_USED, NEED_HTTPS].concat().contains(&name);
         if promises_effect && !has_effect {
             failures.push(format!("--{setting} never has an effect"));
         }

@@ -1,9 +1,9 @@
 //! Reads the file of `--config-file`, in etcd's YAML format, into the same flag values as flags and
 //! environment variables.
 //!
-//! As in etcd, keys are the names of flags in any case, unknown keys have no effect, and null
-//! counts as absent. An unknown key that concerns security is an error. Values must have the flag's
-//! type. A duration is a number of nanoseconds, or a text such as `5s`.
+//! As in etcd, keys are the names of flags in any case, and null counts as absent. An unknown key
+//! is a mistake, and one that concerns security is an error with etcd's defaults too. Values must
+//! have the flag's type. A duration is a number of nanoseconds, or a text such as `5s`.
 
 use std::fs::File;
 use std::io::Read;
@@ -16,6 +16,7 @@ use serde_json::{Map, Number, Value};
 use crate::flag_set::{ConfigError, FlagSet, Origin};
 use crate::flags::{CONFIG_FILE, TABLE, VERSION};
 use crate::security_settings::{concerns_security, line_of};
+use crate::unknown_settings::{intended_flag, is_foreign_key};
 use crate::value::Kind;
 use crate::yaml;
 
@@ -110,9 +111,6 @@ const SNAPSHOT_ENTRIES: (&str, &str) = (
     "experimental-snapshot-catchup-entries",
 );
 
-/// etcd accepts this key for both ports, and uses it only for the peer port.
-const UNUSED_BY_ETCD: &str = "client-transport-security.skip-client-san-verification";
-
 /// The one key that is no flag. With it, a directory with the file and its certificates works
 /// wherever it is copied.
 const PATHS_FROM_FILE: &str = "paths-from-this-file";
@@ -153,9 +151,12 @@ fn parse(text: &str) -> Result<FlagSet, ConfigError> {
         if keys_of(key).is_some() && concerns_security(key) {
             return Err(format!("{part}; no security setting is ignored").into());
         }
-        flags
-            .warnings
-            .push(format!("the configuration file, {part}"));
+        let is_override = part.duplicate_key.is_some() && keys_of(key).is_none();
+        let list = match is_override {
+            true => &mut flags.warnings,
+            false => &mut flags.mistakes,
+        };
+        list.push(format!("the configuration file, {part}"));
     }
     match root {
         Value::Null => {}
@@ -227,15 +228,7 @@ fn take(flags: &mut FlagSet, key: &str, name: &str, value: &Value) -> Result<(),
         .filter(|_| name != VERSION && name != CONFIG_FILE);
     let (kind, text) = match flag.map(|(_, flag)| flag.kind()) {
         Some(Kind::Ignored) | None => {
-            // A missing space or colon makes the value a part of the key.
-            let key = key.split([':', '=', ' ']).next().unwrap_or_default();
-            if concerns_security(key) && !value.is_null() && value != "" && key != UNUSED_BY_ETCD {
-                flags
-                    .ignored_security
-                    .push((key.to_owned(), "unknown or misplaced option"));
-            }
-            let warning = format!("unknown option {key:?} in the configuration file");
-            flags.warnings.push(warning);
+            note_unknown(flags, key, value, flag.is_some());
             return Ok(());
         }
         Some(kind) if is_default(kind, name, value) => return Ok(()),
@@ -260,7 +253,7 @@ fn take(flags: &mut FlagSet, key: &str, name: &str, value: &Value) -> Result<(),
         .strip_suffix("ns")
         .and_then(|it| it.parse::<u64>().ok());
     if let (Kind::Duration, Some(nanos @ 1..1_000_000)) = (kind, nanos) {
-        flags.warnings.push(format!(
+        flags.mistakes.push(format!(
             "{key} is {nanos} nanoseconds; for seconds, write {nanos}s"
         ));
     }
@@ -269,6 +262,25 @@ fn take(flags: &mut FlagSet, key: &str, name: &str, value: &Value) -> Result<(),
         flags.take(name, &text, Origin::File)?;
     }
     Ok(())
+}
+
+fn note_unknown(flags: &mut FlagSet, written: &str, value: &Value, is_flag_of_etcd: bool) {
+    // A missing space or colon makes the value a part of the key.
+    let key = written.split([':', '=', ' ']).next().unwrap_or_default();
+    let is_empty = value.is_null() || value == "";
+    let unknown = format!("unknown option {key:?} in the configuration file");
+    if is_flag_of_etcd || is_foreign_key(key) || is_empty && key == written {
+        return flags.warnings.push(unknown);
+    }
+    if concerns_security(key) && !is_empty {
+        let why = "unknown or misplaced option";
+        flags.ignored_security.push((key.to_owned(), why));
+    }
+    flags.mistakes.push(match intended_flag(key) {
+        _ if key != written => format!("{unknown}: write a colon and a space after it"),
+        Some(flag) => format!("{unknown}: correct it to {flag}, or remove it"),
+        None => format!("{unknown}: correct or remove it"),
+    });
 }
 
 /// Whether the value means the default: null, or an empty text for a flag that cannot be empty.
@@ -548,24 +560,42 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_that_probably_lacks_its_unit_causes_a_warning() {
+    fn a_duration_that_probably_lacks_its_unit_is_a_mistake() {
         for (written, count) in [("30", 1), ("'30'", 1), ("30s", 0), ("0", 0), ("5000000", 0)] {
             let flags = parse(&format!("drain-timeout: {written}")).expect(written);
-            assert_eq!(flags.warnings.len(), count, "{written}");
+            assert_eq!(flags.mistakes.len(), count, "{written}");
         }
     }
 
     #[test]
-    fn unknown_keys_cause_warnings_and_an_empty_file_is_valid() {
-        let text = "no-such-option: 5\nsocket-options: {nope: 5}\nvv: 1\nversion: true";
-        assert_eq!(parse(text).expect("valid").warnings.len(), 4);
-        let tagged = parse("name: m1\ndata-dir: !data dir")
-            .expect("valid")
-            .warnings;
-        assert!(
-            matches!(&tagged[..], [it] if it.contains("line 2")),
-            "{tagged:?}"
-        );
-        assert!(parse("").expect("valid").warnings.is_empty());
+    fn whatever_would_be_ignored_is_a_mistake() {
+        for (text, part) in [
+            ("data_dir: a", "correct it to data-dir"),
+            ("dataDir: a", "correct it to data-dir"),
+            ("{data-dir:a}", "a colon and a space"),
+            ("no-such-option: 5", "no-such-option"),
+            ("socket-options: {nope: 5}", "socket-options.nope"),
+            ("socket-options: {}\nsocket-options: {}", "line 2"),
+            ("config-file: other.yaml", "config-file"),
+            ("name: m1\ndata-dir: !env DIR", "line 2"),
+            ("name: m1\n---\ndata-dir: a", "line"),
+        ] {
+            let mistakes = parse(text).expect(text).mistakes;
+            let is_reported = matches!(&mistakes[..], [it] if it.contains(part));
+            assert!(is_reported, "{text}: {mistakes:?}");
+        }
+    }
+
+    #[test]
+    fn keys_of_any_etcd_anchors_and_overrides_are_no_mistakes() {
+        for text in [
+            "",
+            "enable-v2: true\ndebug: false\nlog-output: default\nproxy: 'off'\nvv: 1",
+            "x-certificates: &shared {name: m1}\n<<: *shared",
+            "name: a\nname: b",
+            "left-out:",
+        ] {
+            assert_eq!(parse(text).expect(text).mistakes, [""; 0], "{text}");
+        }
     }
 }

@@ -20,6 +20,9 @@ pub struct FlagSet {
     /// Warnings about flags without effect and unknown environment variables. They are logged once
     /// the log is set up.
     pub(crate) warnings: Vec<String>,
+    /// Settings that were ignored, although they were probably meant to have an effect. Only etcd's
+    /// defaults accept them.
+    pub(crate) mistakes: Vec<String>,
     /// The keys of the configuration file that concern security and would have no effect, each with
     /// the reason.
     pub(crate) ignored_security: Vec<(String, &'static str)>,
@@ -75,6 +78,7 @@ impl FlagSet {
             values: BTreeMap::new(),
             written: BTreeMap::new(),
             warnings: Vec::new(),
+            mistakes: Vec::new(),
             ignored_security: Vec::new(),
             file: None,
             has_paths_from_file: false,

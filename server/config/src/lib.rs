@@ -19,6 +19,7 @@ mod flag;
 mod flag_set;
 mod flags;
 mod security_settings;
+mod unknown_settings;
 mod url;
 mod value;
 mod yaml;
@@ -28,6 +29,7 @@ pub use config::{build, read_config_file, read_environment, read_standby_source,
 pub use defaults::Defaults;
 pub use flag_set::{ConfigError, FlagSet};
 pub use flags::logging::log as log_options;
+pub use flags::member::check_data_dir;
 pub use flags::standby::{StandbySource, source as standby_source};
 pub use flags::{REPORTED_VERSION, STOP_WITH_STDIN};
 pub use url::{Url, list as parse_urls};

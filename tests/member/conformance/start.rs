@@ -181,8 +181,9 @@ fn from_file(kind: Kind, directory: &Path, options: &str) -> Option<Server> {
         "--config-file",
         file.to_str().expect("the path is valid text"),
     ];
-    // With `--config-file`, every other flag and variable is ignored.
-    let server = Server::prepare(kind, &arguments, &[("ETCD_MAX_TXN_OPS", "1")])?;
+    // With `--config-file`, etcd ignores every other flag and variable.
+    let mut server = Server::prepare(kind, &arguments, &[("ETCD_MAX_TXN_OPS", "1")])?;
+    server.run_as_etcd();
     let data = directory.join(format!("{kind:?}.data"));
     let text = options
         .replace("DATA", &data.display().to_string())

@@ -7,6 +7,7 @@ mod certificates;
 mod client_expiry;
 mod damaged_secrets;
 mod file_modes;
+mod ignored_settings;
 mod members;
 mod methods;
 mod profiles;

@@ -63,8 +63,8 @@ pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Returns warnings about flags that have no effect with the others.
-pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
+/// Returns the settings for tokens and passwords that would be ignored.
+pub fn mistakes(flags: &FlagSet, config: &Config) -> Vec<String> {
     let is_simple = matches!(config.tokens, TokenKind::Simple { .. });
     let is_replaced = flags.parse("bcrypt-cost", value::unsigned) != Ok(config.bcrypt_cost.into());
     let costs = format!("unless it is from {MIN_BCRYPT_COST} to {MAX_BCRYPT_COST}");

@@ -1,6 +1,6 @@
 //! The flags of one member: its name, directories, listen URLs and limits.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_server::Config;
@@ -28,7 +28,7 @@ pub const FLAGS: &[Flag] = &[
         CONFIG_FILE,
         Kind::Text,
         "",
-        "YAML file with the configuration. Other flags and environment variables are then ignored",
+        "YAML file with the configuration. It replaces all other flags and environment variables, which must not contradict it",
     ),
     field("name", |config| &mut config.name, "Name of this member"),
     flag("data-dir", Kind::Text, "<name>.keystead", "Data directory"),
@@ -122,11 +122,7 @@ pub const FLAGS: &[Flag] = &[
 /// # Errors
 /// etcd's message for a URL that cannot be listened on, or for times that do not fit each other.
 pub fn apply(flags: &FlagSet, defaults: Defaults, config: &mut Config) -> Result<(), ConfigError> {
-    let suffix = match defaults {
-        Defaults::Keystead => "keystead",
-        Defaults::Etcd => "etcd",
-    };
-    let named = || format!("{}.{suffix}", config.name).into();
+    let named = || defaults.data_dir(&config.name);
     config.data_dir = flags.text("data-dir").map_or_else(named, PathBuf::from);
     config.wal_dir = flags.text("wal-dir").map(PathBuf::from);
     listen(flags, config)?;
@@ -147,6 +143,38 @@ pub fn apply(flags: &FlagSet, defaults: Defaults, config: &mut Config) -> Result
         };
     }
     Ok(())
+}
+
+/// Refuses to begin an empty store in the default directory while that of the program's other name
+/// has a member.
+///
+/// # Errors
+/// A message that names both directories.
+pub fn check_data_dir(flags: &FlagSet, config: &Config) -> Result<(), ConfigError> {
+    let is_used = |dir: &Path| {
+        let found = dir.join("member").try_exists();
+        found.map_err(|error| format!("cannot examine {}: {error}", dir.display()))
+    };
+    if flags.text("data-dir").is_some() || is_used(&config.data_dir)? {
+        return Ok(());
+    }
+    for dir in [Defaults::Keystead, Defaults::Etcd].map(|it| it.data_dir(&config.name)) {
+        if is_used(&dir)? {
+            let (used, new) = (dir.display(), config.data_dir.display());
+            return Err(ConfigError::Invalid(format!(
+                "{used} has the data of a member, but this program's default is {new}: pass --data-dir {used} to use \
+                 that data, or --data-dir {new} for an empty store"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the settings that would be ignored to the operator's harm.
+pub fn mistakes(flags: &FlagSet) -> Vec<String> {
+    // Templates write an empty text into a file for an option that was left out.
+    let is_empty = flags.get("data-dir") == Some("") && flags.file.is_none();
+    Vec::from_iter(is_empty.then(|| "--data-dir is empty: specify a directory".to_owned()))
 }
 
 /// Returns warnings about flags that have no effect with the others.

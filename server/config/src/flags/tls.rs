@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use keystead_server::config::Encryption;
+use keystead_server::config::{Encryption, Listen};
 use keystead_server::tls::{Allowed, CipherSuite, KeyPair, Protocols, Settings, Version};
 use keystead_server::{Config, SelfSigned};
 
@@ -180,6 +180,7 @@ struct Side {
     allowed_cn: &'static str,
     allowed_hostname: &'static str,
     auto: &'static str,
+    listen: &'static str,
     /// The subdirectory of the data directory for generated certificates.
     directory: &'static str,
 }
@@ -195,6 +196,7 @@ const CLIENTS: Side = Side {
     allowed_cn: "client-cert-allowed-cn",
     allowed_hostname: "client-cert-allowed-hostname",
     auto: "auto-tls",
+    listen: "listen-client-urls",
     directory: "fixtures/client",
 };
 
@@ -209,6 +211,7 @@ const PEERS: Side = Side {
     allowed_cn: "peer-cert-allowed-cn",
     allowed_hostname: "peer-cert-allowed-hostname",
     auto: "peer-auto-tls",
+    listen: "listen-peer-urls",
     directory: "fixtures/peer",
 };
 
@@ -294,6 +297,34 @@ pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
+/// Returns the flags that promise a protection which no port would have.
+pub fn mistakes(flags: &FlagSet, config: &Config) -> Vec<String> {
+    let clients = [
+        &config.listen_client[..],
+        &config.listen_client_http,
+        &config.listen_metrics,
+    ];
+    let sides = [
+        (&CLIENTS, &config.client_tls, &clients.concat()),
+        (&PEERS, &config.peer_tls, &config.listen_peer),
+    ];
+    let of_side = |(side, settings, listeners): (&Side, &Option<Settings>, &Vec<Listen>)| {
+        let Some(settings) = settings else {
+            let why = format!("without --{} and --{}", side.cert, side.key);
+            return flags.unused(side.file_flags(), &why);
+        };
+        if listeners.iter().all(|it| it.encryption == Encryption::Off) {
+            let why = format!("without an https:// URL in --{}", side.listen);
+            let names = [side.cert, side.auto].into_iter().chain(side.file_flags());
+            return flags.unused(names, &why);
+        }
+        let why = format!("with --{}, which verifies no certificates", side.auto);
+        let names = settings.trusts_any_server.then(|| side.file_flags());
+        flags.unused(names.into_iter().flatten(), &why)
+    };
+    sides.into_iter().flat_map(of_side).collect()
+}
+
 /// Returns warnings for the log about flags without effect.
 pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
     let mut warnings = unused(flags, config);
@@ -302,18 +333,8 @@ pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
         (&PEERS, &config.peer_tls, &config.listen_peer),
     ];
     for (side, settings, listeners) in sides {
-        let Some(settings) = settings else {
-            let why = format!("without --{} and --{}", side.cert, side.key);
-            warnings.extend(flags.unused(side.file_flags(), &why));
-            continue;
-        };
-        if settings.trusts_any_server {
-            let why = format!(
-                "with --{}, as in etcd: certificates are not verified",
-                side.auto
-            );
-            warnings.extend(flags.unused(side.file_flags(), &why));
-        } else if flags.switch(side.auto) == Ok(true) {
+        let Some(settings) = settings else { continue };
+        if !settings.trusts_any_server && flags.switch(side.auto) == Ok(true) {
             warnings.push(format!("ignoring --{} since certs given", side.auto));
         }
         let plain = listeners
@@ -515,8 +536,10 @@ mod tests {
 
     #[test]
     fn given_certificates_replace_generated_ones_and_required_client_certificates_name_users() {
-        let config =
-            built("--cert-file a --key-file b --auto-tls --client-cert-auth --trusted-ca-file c");
+        let config = built(
+            "--cert-file a --key-file b --auto-tls --client-cert-auth --trusted-ca-file c \
+             --default-listen-client-urls https://localhost:1",
+        );
         let config = config.expect("valid");
         assert!(config.self_signed.is_empty());
         assert!(config.users_from_certificates);
@@ -529,8 +552,40 @@ mod tests {
     }
 
     #[test]
+    fn a_protection_that_no_port_would_have_stops_the_start() {
+        let https = "--default-listen-client-urls https://localhost:1";
+        for (args, part) in [
+            ("--client-cert-auth", "without --cert-file"),
+            ("--trusted-ca-file c", "without --cert-file"),
+            ("--peer-crl-file c", "without --peer-cert-file"),
+            ("--auto-tls", "https:// URL in --listen-client-urls"),
+            (
+                "--cert-file a --key-file b --client-cert-auth",
+                "--client-cert-auth has no effect without an https://",
+            ),
+            (
+                "--peer-cert-file a --peer-key-file b",
+                "https:// URL in --listen-peer-urls",
+            ),
+            (
+                &format!("{https} --auto-tls --client-cert-auth"),
+                "with --auto-tls",
+            ),
+        ] {
+            let Err(ConfigError::Invalid(message)) = built(args) else {
+                panic!("{args} is accepted");
+            };
+            assert!(message.contains(part), "{args}: {message}");
+        }
+        built(&format!(
+            "{https},http://localhost:2 --cert-file a --key-file b"
+        ))
+        .expect("one port is plain on purpose");
+    }
+
+    #[test]
     fn peer_flags_set_the_rules_for_certificates_of_members() {
-        let files = "--peer-cert-file a --peer-key-file b";
+        let files = "--peer-cert-file a --peer-key-file b --listen-peer-urls https://localhost:1";
         let peer = |more: &str| {
             let config = built(&format!("{files} {more}")).expect("valid");
             config.peer_tls.expect("given")
