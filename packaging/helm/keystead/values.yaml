@@ -112,6 +112,7 @@ podMonitor:
 
 # Runs `keystead backup run URL ARGS...` if the URL is set.
 backup:
+  # A bucket, or a directory in a persistent volume of volumeMounts.
   url: ""
   args: []
   env: []
@@ -123,7 +124,8 @@ backup:
 dns:
   enabled: false
   replicas: 2
-  # One of `users`, with read access to the services. Defaults to root.
+  # Required: one of `users`, with read access to the services. With existingSecrets, create the Secret
+  # RELEASE-user-NAME, in the form of `admin`.
   user: ""
   # A fixed address for the Service, for a nameserver that forwards to it.
   clusterIP: ""
@@ -147,6 +149,7 @@ restore:
   url: ""
   # Runs `keystead snapshot restore FILE ARGS...`, with a file in volumeMounts, or "-" for `kubectl attach`.
   snapshot: ""
+  # Three replicas need one new revision, such as --bump-to-revision=$(date +%s0000).
   args: []
   env: []
   volumes: []

@@ -215,7 +215,7 @@ def snapshots() -> None:
         {oracle}/etcdctl --endpoints {url} snapshot save snapshot.db""")
     save, send = guide("Export and import a snapshot")
     release = Release("keystead")
-    release.install("--set restore.snapshot=-")
+    release.install(f"--set restore.snapshot=- --set restore.args={{--bump-to-revision={int(time.time())}0000}}")
     wait_until("the pods exist", lambda: len(release.pod_ids()) == 3)
     run(send)
     release.wait_for_members(3)

@@ -4,8 +4,11 @@
 {{- $name := print (include "keystead.name" $) "-" $component }}
 {{- $labels := include "keystead.labels" (list $ $component) }}
 {{- $xdsAddress := printf "%s.%s.svc.%s:8602" $name $.Release.Namespace $.Values.clusterDomain }}
-{{- $profile := empty $values.user | ternary "admin" (print "user-" $values.user) }}
-{{- if not (hasKey (include "keystead.certificates" $ | fromYaml) $profile) }}
+{{- $profile := print "user-" $values.user }}
+{{- if or (not $values.user) (eq (toString $values.user) "root") }}
+{{- fail (printf "%s.user must be a user that may only read the services, not root: the server accepts anonymous connections" $component) }}
+{{- end }}
+{{- if not (or (eq (include "keystead.issuer" $) "existingSecrets") (hasKey (include "keystead.certificates" $ | fromYaml) $profile)) }}
 {{- fail (printf "%s.user must be one of users" $component) }}
 {{- end }}
 ---
