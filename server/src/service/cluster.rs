@@ -81,13 +81,13 @@ impl Cluster {
         request: MemberRemoveRequest,
     ) -> Result<MemberRemoveResponse, GrpcStatus> {
         let caller = self.local.require_current_root(metadata).await?;
-        let revocation = self.local.revoke_on_removal(&caller, request.id).await?;
+        let revocations = self.local.revoke_on_removal(&caller, request.id).await?;
         let removal = MemberChange::Remove(request.id);
         let removed = self.change(metadata, removal).await;
-        if let (Err(status), Some(revocation)) = (&removed, &revocation)
-            && is_refused_removal(status)
-        {
-            self.local.withdraw(&caller, revocation).await;
+        if removed.as_ref().is_err_and(is_refused_removal) {
+            for revocation in &revocations {
+                self.local.withdraw(&caller, revocation).await;
+            }
         }
         let (header, members) = (self.header(), removed?);
         Ok(MemberRemoveResponse { header, members })

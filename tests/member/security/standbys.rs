@@ -35,6 +35,21 @@ async fn write(site: &Deployment, value: &str, sites: &[&str]) {
 }
 
 #[tokio::test]
+async fn a_removed_member_is_no_longer_root_as_its_replication_user() {
+    let mut site = Deployment::running(2).await;
+    site.run(&format!("cert standby cluster dr m3={}", site.host(3)));
+    let read = format!(
+        "--endpoints {} --cert cluster/m2/replication.crt --key cluster/m2/replication.key get k",
+        site.host(1)
+    );
+    site.run(&read);
+    site.until_printed("member remove m2", "removed").await;
+    site.kill(2);
+    let read = format!("{read} --command-timeout=2s");
+    site.until_printed(&read, "certificate as revoked").await;
+}
+
+#[tokio::test]
 async fn profiles_and_further_standbys_follow_a_promotion_and_the_failback() {
     let mut site = Deployment::running(1).await;
     site.run("cert user cluster worker --prefix app/");

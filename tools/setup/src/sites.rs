@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Kind, profile};
-use keystead_tls::{CaKind, Revocation};
+use keystead_tls::{CaKind, Revocation, replication_user};
 
 use crate::ca::{Subject, Usage};
 use crate::cluster_dir::{CLIENT_CA, ClusterDir, REPLICATION_CERTIFICATE, ROOT, name_of};
@@ -196,8 +196,4 @@ pub(crate) fn source_entries(endpoints: &[String]) -> [Entry; 4] {
         ("standby-cert", value(REPLICATION_CERTIFICATE)),
         ("standby-key", value(REPLICATION_KEY)),
     ]
-}
-
-fn replication_user(member: &str) -> String {
-    format!("replication-{member}")
 }

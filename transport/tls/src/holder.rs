@@ -6,6 +6,11 @@
 
 use crate::x509::Certificate;
 
+/// The user as which a member connects to the other sites.
+pub fn replication_user(member: &str) -> String {
+    format!("replication-{member}")
+}
+
 /// One of the two CAs of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CaKind {

@@ -10,7 +10,7 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_proto::internal::RecordKind;
 use keystead_state::{Auth, Reader, Refusal};
-use keystead_tls::{CaKind, CaName, Revocation, Revocations};
+use keystead_tls::{CaKind, CaName, Revocation, Revocations, replication_user};
 use prost::Message;
 
 use super::ROOT;
@@ -81,8 +81,9 @@ impl LocalMember {
         self.store(caller, &revocation).await
     }
 
-    /// Stores a revocation that takes effect when the member `id` is removed, if the peer port
-    /// trusts a CA of `keystead init`. Returns that revocation.
+    /// Stores revocations that take effect when the member `id` is removed, if the peer port trusts
+    /// a CA of `keystead init`: of its own certificate, and of that with which it is root at the
+    /// other sites. Returns them.
     ///
     /// # Errors
     /// Those of a proposal. The member must not be removed then.
@@ -90,27 +91,33 @@ impl LocalMember {
         &self,
         caller: &Caller,
         id: u64,
-    ) -> Result<Option<Revocation>, Refusal> {
+    ) -> Result<Vec<Revocation>, Refusal> {
         let mut members = self.consensus.members().into_iter();
         // A member that has never started has no name.
         let member = members.find(|it| it.id == id && !it.name.is_empty());
         let Some((member, ca)) = member.zip(self.own_ca(CaKind::Members)) else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
         if self.require_role(Needs::Primary).is_err() {
             tracing::warn!(
                 member = member.name,
                 "the certificate of the member stays valid after its removal, because only a primary stores revocations"
             );
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        let revocation = Revocation {
+        let (auth, user) = (self.reader.auth(), replication_user(&member.name));
+        let mut revocations = vec![Revocation {
             cluster: Some(ca.cluster),
-            unless_member: Some(id),
-            ..of_all_certificates(&self.reader.auth(), CaKind::Members, &member.name)
-        };
-        self.store(caller, &revocation).await?;
-        Ok(Some(revocation))
+            ..of_all_certificates(&auth, CaKind::Members, &member.name)
+        }];
+        if auth.has_user(&user) {
+            revocations.push(of_all_certificates(&auth, CaKind::Clients, &user));
+        }
+        for revocation in &mut revocations {
+            revocation.unless_member = Some(id);
+            self.store(caller, revocation).await?;
+        }
+        Ok(revocations)
     }
 
     /// Deletes a revocation whose removal was refused. If this fails, the revocation stays without
