@@ -149,7 +149,8 @@ async fn a_revocation_goes_to_the_current_primary() {
     site.until_printed(line, "member m2 of the site dr: this cluster is superseded")
         .await;
     let stored = site.run("role get keystead-revocations");
-    assert_eq!(stored.matches("clients/second/").count(), 1, "{stored}");
+    // The first is from the creation of the user.
+    assert_eq!(stored.matches("clients/second/").count(), 2, "{stored}");
 }
 
 #[tokio::test]
