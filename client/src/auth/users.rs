@@ -8,7 +8,7 @@ use keystead_proto::etcdserverpb::{
 
 use crate::client::Client;
 use crate::engine::channel::rpc;
-use crate::types::error::Result;
+use crate::types::error::{Error, Result};
 use crate::types::header::Header;
 
 /// A user and its roles.
@@ -35,14 +35,15 @@ impl Client {
     /// Adds a user without roles.
     ///
     /// # Errors
-    /// `FailedPrecondition`: the user already exists. `InvalidArgument`: the name is empty. With
-    /// the outcome `Unknown`, the user may have been added or may still be.
+    /// `FailedPrecondition`: the user already exists. `InvalidArgument`: the name or the password
+    /// is empty. With the outcome `Unknown`, the user may have been added or may still be.
     pub async fn add_user(
         &self,
         name: impl Into<String>,
         password: impl Into<String>,
     ) -> Result<Header> {
-        self.add(name.into(), password.into(), false).await
+        self.add(name.into(), not_empty(password.into())?, false)
+            .await
     }
 
     /// Adds a user without a password. It can authenticate only with a client certificate whose
@@ -113,7 +114,7 @@ impl Client {
     ) -> Result<Header> {
         let request = AuthUserChangePasswordRequest {
             name: name.into(),
-            password: password.into(),
+            password: not_empty(password.into())?,
             hashed_password: String::new(),
         };
         let response = self.call(&rpc::USER_CHANGE_PASSWORD, &request).await?;
@@ -154,5 +155,15 @@ impl Client {
         };
         let response = self.call(&rpc::USER_REVOKE_ROLE, &request).await?;
         Ok(response.header.into())
+    }
+}
+
+/// Servers accept an empty password for a new user, and anybody can then log in.
+fn not_empty(password: String) -> Result<String> {
+    match password.is_empty() {
+        true => Err(Error::invalid(
+            "a password must not be empty; a user who logs in with a certificate can be added without one",
+        )),
+        false => Ok(password),
     }
 }

@@ -71,7 +71,7 @@ impl Profile {
             read.map_err(|error| unusable(&format!("{name}: {error}")))
         };
         let login = match pair(USER, PASSWORD)? {
-            Some(_) => Some((line(USER)?, line(PASSWORD)?)),
+            Some(_) => Some((line(USER)?.trim().to_owned(), line(PASSWORD)?)),
             None => None,
         };
         let authority = present(AUTHORITY);

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::dial_target::DialTarget;
 use super::location::{BadAddress, Location};
+use super::password;
 use crate::types::error::{Error, Result};
 
 /// An endpoint of a service.
@@ -19,7 +20,7 @@ use crate::types::error::{Error, Result};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::exhaustive_structs)]
 pub struct Endpoint {
-    /// The address, in any form that the service's clients understand.
+    /// The address, in any form that the service's clients understand, without a password.
     pub address: String,
     /// Additional data; `null` for none.
     pub metadata: Value,
@@ -115,6 +116,12 @@ impl Endpoint {
         let mut target = DialTarget::parse(&self.address)?;
         target.is_secure |= self.is_marked_secure();
         Some(target)
+    }
+
+    /// The address for a log or a label. Other clients may have registered one with a password,
+    /// which a placeholder replaces.
+    pub fn redacted_address(&self) -> String {
+        password::redacted(&self.address)
     }
 
     /// Spring registers all metadata as strings.

@@ -23,6 +23,7 @@ mod json;
 mod lazy_watch;
 pub(crate) mod location;
 pub(crate) mod maintenance;
+mod password;
 pub(crate) mod picker;
 pub(crate) mod raw_endpoint;
 mod reason;

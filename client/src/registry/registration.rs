@@ -84,7 +84,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `InvalidArgument`: the address is empty. See also [`Client::grant`] and
+    /// `InvalidArgument`: the address is empty, or has a password. See also [`Client::grant`] and
     /// [`Client::put_with`]. After an error nothing remains registered. See also
     /// [`Client::with_offline_start`].
     pub async fn register(

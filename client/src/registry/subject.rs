@@ -22,11 +22,17 @@ pub(super) struct Subject {
 
 impl Subject {
     /// # Errors
-    /// `InvalidArgument`: resolvers would skip the endpoint.
+    /// `InvalidArgument`: resolvers would skip the endpoint, or its address has a password.
     pub(super) fn new(service: Bytes, raw: RawEndpoint, process: Process) -> Result<Subject> {
         let endpoint = raw.parse()?;
         if endpoint.address.is_empty() {
             return Err(Error::invalid("an endpoint's address must not be empty"));
+        }
+        if endpoint.redacted_address() != endpoint.address {
+            return Err(Error::invalid(
+                "an endpoint's address must not contain a password, because every reader of the registry gets it; \
+                 store it under a key that only the callers may read",
+            ));
         }
         let subject = Subject {
             service,

@@ -302,6 +302,12 @@ async fn an_unusable_endpoint_or_check_is_refused_before_any_request() {
             "an endpoint's address must not be empty",
         ),
         (
+            Endpoint::new("postgres://app:secret@db/shop"),
+            check.clone(),
+            "an endpoint's address must not contain a password, because every reader of the registry gets it; \
+             store it under a key that only the callers may read",
+        ),
+        (
             deep,
             check.clone(),
             "an endpoint's metadata is nested too deeply",

@@ -52,6 +52,12 @@ async fn users_and_roles_are_added_changed_and_deleted() {
             .await
             .expect_err("the name is empty");
         assert_eq!(nameless.message, "etcdserver: user name is empty");
+        for empty in [
+            client.add_user("bob", "").await,
+            client.change_password("alice", "").await,
+        ] {
+            assert_eq!(empty.expect_err("no password").kind, Kind::InvalidArgument);
+        }
         let users = client.users().await.expect("a list").users;
         assert_eq!(users, ["alice", "carol"]);
 

@@ -15,7 +15,7 @@ async fn the_targets_have_the_labels_of_their_endpoints() {
     let server = Server::keystead().await;
     let client = &client(&server);
     let metadata = json!({"zone": "a\"b", "build-id": 7, "canary": true, "tags": ["x"]});
-    add(client, "shop/api", "https://web/v1", metadata).await;
+    add(client, "shop/api", "https://me:secret@web/v1", metadata).await;
     add(client, "shop/api", "unix:/run/api", Value::Null).await;
     add_failing(client, "no dns name", "[fd00::1]:80").await;
     let nameserver = Nameserver::ready(&server, &[]).await;
@@ -26,7 +26,7 @@ async fn the_targets_have_the_labels_of_their_endpoints() {
     }});
     let healthy = json!({"targets": ["web:443"], "labels": {
         "__meta_keystead_service": "shop/api",
-        "__meta_keystead_address": "https://web/v1",
+        "__meta_keystead_address": "https://me:[redacted]@web/v1",
         "__meta_keystead_health": "healthy",
         "__meta_keystead_metadata_zone": "a\"b",
         "__meta_keystead_metadata_build_id": "7",

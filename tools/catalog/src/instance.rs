@@ -6,7 +6,7 @@ use keystead_client::{BadAddress, Endpoint, Host, Location};
 /// One registration of an endpoint.
 #[derive(Debug)]
 pub struct Instance {
-    /// The address as it was registered.
+    /// The address as it was registered, but without a password: anybody may ask for it.
     pub address: Box<str>,
     /// Its host and port.
     pub location: Result<Location, BadAddress>,
@@ -32,7 +32,7 @@ impl Instance {
     pub fn new(endpoint: &Endpoint, is_healthy: bool, revision: i64) -> Instance {
         let object = Some(&endpoint.metadata).filter(|it| it.is_object());
         Instance {
-            address: endpoint.address.as_str().into(),
+            address: endpoint.redacted_address().into(),
             location: endpoint.location(),
             is_healthy,
             is_in_maintenance: false,

@@ -51,7 +51,7 @@ impl Registrations {
         let known = self.services.get_key_value(name.as_ref());
         let name = known.map_or_else(|| name.as_ref().into(), |(name, _)| Arc::clone(name));
         self.fallback
-            .written(&name, &entry.endpoint.address, Instant::now());
+            .written(&name, &entry.endpoint.redacted_address(), Instant::now());
         self.changed.insert(name.clone());
 
         // The mark of a maintenance is no registration. An instance that runs meanwhile has a

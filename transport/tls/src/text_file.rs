@@ -2,7 +2,7 @@
 //! saved them. The client and the member's configuration both use it.
 
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::{self, Read};
 use std::path::Path;
 
 /// The largest file that [`read`] takes, as for a member's configuration.
@@ -13,8 +13,12 @@ const MAX_BYTES: usize = 256 << 10;
 /// # Errors
 /// The file cannot be read, is too large or is not text.
 pub fn read(file: &Path) -> io::Result<String> {
+    read_from(File::open(file)?)
+}
+
+fn read_from(source: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
-    let mut limited = File::open(file)?.take(MAX_BYTES as u64 + 1);
+    let mut limited = source.take(MAX_BYTES as u64 + 1);
     if limited.read_to_end(&mut bytes)? > MAX_BYTES {
         let limit = MAX_BYTES >> 10;
         return Err(io::Error::other(format!("it is larger than {limit} KiB")));
@@ -27,7 +31,15 @@ pub fn read(file: &Path) -> io::Result<String> {
 /// # Errors
 /// Those of [`read`], and an empty file. The text never quotes the contents.
 pub fn read_secret(file: &Path) -> io::Result<String> {
-    match read(file)?.trim_end_matches(['\r', '\n']) {
+    read_secret_from(File::open(file)?)
+}
+
+/// Like [`read_secret`], for a stream such as the standard input.
+///
+/// # Errors
+/// Those of [`read_secret`].
+pub fn read_secret_from(source: impl Read) -> io::Result<String> {
+    match read_from(source)?.trim_end_matches(['\r', '\n']) {
         "" => Err(io::Error::other("it is empty")),
         secret => Ok(secret.to_owned()),
     }
