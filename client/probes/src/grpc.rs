@@ -22,18 +22,20 @@ const RESPONSE_LIMIT_BYTES: usize = 4 << 10;
 
 const NOT_GRPC: &str = "the response is not valid gRPC; the port may need another scheme";
 
+/// `log` gets the message of a failed call.
 pub(crate) async fn ask(
     socket: impl AsyncRead + AsyncWrite + Unpin,
     is_encrypted: bool,
     headers: &Headers,
     service: &str,
+    log: impl Fn(&str),
 ) -> Result<(), String> {
     let mut builder = h2::client::Builder::new();
     builder.enable_push(false);
     let (sender, connection) = builder.handshake(socket).await.map_err(explain)?;
     // The connection ends with the call, and passes its errors to it.
     let response = tokio::join!(
-        call(sender, head(is_encrypted, headers), service),
+        call(sender, head(is_encrypted, headers), service, log),
         connection
     )
     .0?;
@@ -50,6 +52,7 @@ async fn call(
     mut sender: SendRequest<Bytes>,
     request: Request<()>,
     service: &str,
+    log: impl Fn(&str),
 ) -> Result<Vec<u8>, String> {
     let (response, mut stream) = sender.send_request(request, false).map_err(explain)?;
     stream.send_data(message(service), true).map_err(explain)?;
@@ -66,7 +69,7 @@ async fn call(
     }
     // A call that fails at once has its status in the headers.
     let trailers = body.trailers().await.map_err(explain)?;
-    check_status(&trailers.unwrap_or(head.headers))?;
+    check_status(&trailers.unwrap_or(head.headers), log)?;
     Ok(response)
 }
 
@@ -90,7 +93,7 @@ fn message(service: &str) -> Bytes {
     framed.into()
 }
 
-fn check_status(trailers: &HeaderMap) -> Result<(), String> {
+fn check_status(trailers: &HeaderMap, log: impl Fn(&str)) -> Result<(), String> {
     let code = trailers.get("grpc-status").ok_or(NOT_GRPC)?;
     match Code::from_bytes(code.as_bytes()) {
         Code::Ok => Ok(()),
@@ -99,7 +102,8 @@ fn check_status(trailers: &HeaderMap) -> Result<(), String> {
         code => {
             let words = trailers.get("grpc-message").map(|words| words.as_bytes());
             let words = percent_decode(words.unwrap_or_default()).decode_utf8_lossy();
-            Err(reason::quoting(format!("gRPC error {code:?}"), &words))
+            log(&words);
+            Err(format!("gRPC error {code:?}"))
         }
     }
 }

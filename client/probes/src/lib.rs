@@ -21,6 +21,7 @@ mod grpc;
 mod headers;
 mod http1;
 mod http2;
+mod output_log;
 mod probe;
 mod reason;
 mod redirect;
@@ -29,6 +30,8 @@ mod socket;
 mod target;
 
 pub use error::InvalidProbe;
+#[doc(hidden)]
+pub use output_log::OutputLog;
 pub use probe::Probe;
 
 /// Lets a server tell probes from other requests, for example to keep them out of its log.

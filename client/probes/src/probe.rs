@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::error::InvalidProbe;
 use crate::headers::{HOST, Headers};
+use crate::output_log::OutputLog;
 use crate::reply::Success;
 use crate::socket::Socket;
 use crate::target::{Protocol, Target};
@@ -29,7 +30,8 @@ const MAX_REDIRECTS: usize = 10;
 ///
 /// `NAME:PASSWORD@` before an HTTP host is sent as basic authentication. Proxy variables are not
 /// read. After a redirect to another server, the probe sends neither that password nor its headers,
-/// and its reason does not quote the response.
+/// and does not log the response. Otherwise the body of a failure is logged, because the reason,
+/// which is stored in the registry, has only the status.
 #[derive(Clone)]
 pub struct Probe {
     first: Arc<Request>,
@@ -46,8 +48,8 @@ struct Request {
     /// `None` for plain text.
     connector: Option<Arc<Connector>>,
     headers: Headers,
-    /// No redirect has led away from the checked server.
-    is_own: bool,
+    /// `None` after a redirect has led away from the checked server.
+    log: Option<OutputLog>,
 }
 
 impl Probe {
@@ -78,7 +80,7 @@ impl Probe {
             target,
             connector: connector.map(Arc::new),
             headers: Headers::default(),
-            is_own: true,
+            log: Some(OutputLog::default()),
         };
         Ok(Probe {
             first: Arc::new(first),
@@ -120,6 +122,9 @@ impl Probe {
     /// `tcp://127.0.0.1:5432: connection refused`.
     pub async fn run(&self) -> Result<(), String> {
         let followed = self.follow_redirects().await;
+        if let (Ok(()), Some(log)) = (&followed, &self.first.log) {
+            log.passed();
+        }
         followed.map_err(|reason| format!("{}: {reason}", self.name()))
     }
 
@@ -175,7 +180,7 @@ impl Probe {
             tls_name,
             connector,
             headers: Headers::default(),
-            is_own: false,
+            log: None,
         })
     }
 }
@@ -213,6 +218,11 @@ impl Request {
             (HOST, self.target.authority.as_str()),
             ("User-Agent", crate::USER_AGENT),
         ];
+        let log = |output: &str| {
+            if let Some(log) = &self.log {
+                log.failed(&self.target.name, output);
+            }
+        };
         match &self.target.protocol {
             Protocol::Tcp => Ok(Success::Healthy),
             Protocol::Http {
@@ -228,11 +238,12 @@ impl Request {
                     true => http2::ask(socket, path.as_str(), &headers).await?,
                     false => http1::ask(socket, path.as_str(), &headers).await?,
                 };
-                reply.judge(self.is_own)
+                reply.judge(log)
             }
             Protocol::Grpc { service } => {
                 let headers = self.headers.after(common);
-                let asked = grpc::ask(socket, self.target.is_encrypted, &headers, service).await;
+                let asked =
+                    grpc::ask(socket, self.target.is_encrypted, &headers, service, log).await;
                 asked.map(|()| Success::Healthy)
             }
         }

@@ -6,8 +6,6 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::timeout;
 
-use crate::reason;
-
 /// The probe reads a body even after a good status, because servers log an error if their client
 /// leaves early. It gives up after this many bytes.
 pub(crate) const BODY_LIMIT_BYTES: usize = 64 << 10;
@@ -31,8 +29,8 @@ pub(crate) enum Success {
 }
 
 impl Reply {
-    /// The reason of a failure quotes the body only if `may_quote`.
-    pub(crate) fn judge(self, may_quote: bool) -> Result<Success, String> {
+    /// `log` gets the body of a failure.
+    pub(crate) fn judge(self, log: impl Fn(&str)) -> Result<Success, String> {
         let status = self.status;
         if let Some(location) = self.location.filter(|_| status.is_redirection()) {
             return Ok(Success::Redirect(location));
@@ -51,8 +49,10 @@ impl Reply {
         };
         // The beginning of an HTML page says nothing.
         let text = self.body.utf8_chunks().next().map(|chunk| chunk.valid());
-        let text = text.filter(|text| may_quote && !text.trim_start().starts_with('<'));
-        Err(reason::quoting(status, text.unwrap_or_default()))
+        if let Some(text) = text.filter(|text| !text.trim_start().starts_with('<')) {
+            log(text);
+        }
+        Err(status)
     }
 }
 

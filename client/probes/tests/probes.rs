@@ -180,7 +180,6 @@ async fn the_http_status_decides_and_the_body_explains() {
         let length = body.len();
         format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{body}")
     };
-    let shortened = format!("status 599: {}...", "ä".repeat(200));
     for (response, expected) in [
         (response("200 OK", "fine"), "passed"),
         (response("302 Found", ""), "passed"),
@@ -207,14 +206,14 @@ async fn the_http_status_decides_and_the_body_explains() {
         (
             "HTTP/1.0 503 X\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nno \r\n2\r\ndb\r\n0\r\n\r\n"
                 .to_owned(),
-            "status 503 Service Unavailable: no db",
+            "status 503 Service Unavailable",
         ),
         (response("404 X", "\n<html>"), "status 404 Not Found"),
         (
             response("503 X", "no\r\n\x1b database\n"),
-            "status 503 Service Unavailable: no database",
+            "status 503 Service Unavailable",
         ),
-        (response("599 X", &"ä".repeat(300)), &shortened),
+        (response("599 X", &"ä".repeat(300)), "status 599"),
         (
             "HTTP/1.1 103 Early Hints\r\n\r\n".repeat(20_000),
             "the response is longer than 256 KiB",
@@ -298,7 +297,7 @@ async fn redirects_are_followed_and_only_the_checked_server_gets_the_headers() {
         ),
         (
             "/to//down?secret".to_owned(),
-            format!("redirected to http://api.test/down: {sick}: sick"),
+            format!("redirected to http://api.test/down: {sick}"),
         ),
         (
             format!("/to/http://{other}/up"),
@@ -372,7 +371,7 @@ async fn only_a_serving_grpc_service_passes() {
         ("/unset", "status UNKNOWN"),
         ("/5", "the server does not know this service"),
         ("/12", "the server lacks gRPC's health service"),
-        ("/14", "gRPC error Unavailable: no database"),
+        ("/14", "gRPC error Unavailable"),
         ("/empty", not_grpc),
         ("/long", not_grpc),
     ] {
@@ -437,7 +436,7 @@ async fn an_https_server_may_speak_only_http2() {
         (
             503,
             "no database".to_owned(),
-            "status 503 Service Unavailable: no database",
+            "status 503 Service Unavailable",
         ),
     ] {
         let (acceptor, own) = certified("h2");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_client::Check;
-use keystead_probes::Probe;
+use keystead_probes::{OutputLog, Probe};
 use keystead_supervisor::{run_health_command, shell_code};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -41,9 +41,12 @@ pub struct Timing {
 
 /// The check that passes if all `checks` do; `None` if there is none.
 pub fn combine(checks: Vec<HealthCheck>, timing: Timing) -> Option<Check> {
-    let checks: Arc<[HealthCheck]> = checks.into();
-    let first = checks.first()?.clone();
-    let alone = Check::new(move || first.clone().run());
+    let checks = checks
+        .into_iter()
+        .map(|check| (check, OutputLog::default()));
+    let checks = Arc::<[_]>::from_iter(checks);
+    let (first, log) = checks.first()?.clone();
+    let alone = Check::new(move || first.clone().run(log.clone()));
     let limit = timing.timeout.unwrap_or(alone.timeout);
     let (check, timeout) = match checks.len() {
         1 => (alone, limit),
@@ -62,14 +65,14 @@ pub fn combine(checks: Vec<HealthCheck>, timing: Timing) -> Option<Check> {
 }
 
 /// The reason has those of all failed checks, in their order.
-async fn run_all(checks: Arc<[HealthCheck]>, limit: Duration) -> Result<(), String> {
+async fn run_all(checks: Arc<[(HealthCheck, OutputLog)]>, limit: Duration) -> Result<(), String> {
     let mut running = JoinSet::new();
-    for (index, check) in checks.iter().cloned().enumerate() {
+    for (index, (check, log)) in checks.iter().cloned().enumerate() {
         let late = format!("{}: did not finish within {limit:?}", check.name());
         running.spawn(async move {
             (
                 index,
-                timeout(limit, check.run()).await.unwrap_or(Err(late)),
+                timeout(limit, check.run(log)).await.unwrap_or(Err(late)),
             )
         });
     }
@@ -83,7 +86,8 @@ async fn run_all(checks: Arc<[HealthCheck]>, limit: Duration) -> Result<(), Stri
 }
 
 impl HealthCheck {
-    async fn run(self) -> Result<(), String> {
+    /// `log` gets the output of a command. A probe has a log of its own.
+    async fn run(self, log: OutputLog) -> Result<(), String> {
         let (program, arguments) = match &self {
             HealthCheck::Url(probe) => return probe.run().await,
             HealthCheck::Script(script) => ("/bin/sh", vec!["-c".to_owned(), script.clone()]),
@@ -92,13 +96,13 @@ impl HealthCheck {
         let mut command = Command::new(program);
         command.args(arguments);
         let reason = match run_health_command(command).await {
-            Ok((status, _)) if status.success() => return Ok(()),
+            Ok((status, _)) if status.success() => {
+                log.passed();
+                return Ok(());
+            }
             Ok((status, output)) => {
-                let (code, output) = (shell_code(status), String::from_utf8_lossy(&output));
-                match Vec::from_iter(output.split_whitespace()).join(" ") {
-                    silent if silent.is_empty() => format!("exit code {code}"),
-                    words => format!("exit code {code}: {words}"),
-                }
+                log.failed(self.name(), &String::from_utf8_lossy(&output));
+                format!("exit code {}", shell_code(status))
             }
             Err(error) => format!("cannot start: {error}"),
         };

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::signals::child_signals;
 use super::watchdog::GROUP_POLL_INTERVAL;
 
-/// How much of a command's output is kept. A reason has room for less.
+/// How much of a command's output is kept. Less of it is logged.
 const OUTPUT_LIMIT_BYTES: usize = 4 << 10;
 
 /// The running commands by their process ids, with the status of those that have ended. A
