@@ -291,7 +291,7 @@ impl From<keystead_supervisor::Error> for CommandError {
             Error::Io(error) => return error.into(),
             Error::NoSuchFile(_) | Error::NotInPath(..) => Exit::Program(NOT_FOUND),
             Error::NotExecutable(_) => Exit::Program(CANNOT_START),
-            Error::Spawn(..) => Exit::Error,
+            Error::Spawn(..) | Error::Watchdog(_) => Exit::Error,
         };
         CommandError::new(exit, error.to_string())
     }

@@ -19,6 +19,11 @@ pub enum Error {
     /// The system did not start the program.
     #[error("exec: {0:?}: {1}")]
     Spawn(OsString, io::Error),
+    /// Without the watchdog, the program's children would survive a kill of the command.
+    #[error(
+        "cannot start the watchdog that stops the program if this command is killed: {0}; on Linux, it needs /proc"
+    )]
+    Watchdog(io::Error),
     /// A signal handler could not be installed, or the system cannot report how the program exited.
     #[error(transparent)]
     Io(#[from] io::Error),

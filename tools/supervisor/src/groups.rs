@@ -2,11 +2,16 @@
 //! the session, as coreutils' `timeout` and shells with job control do. A daemon, which starts a
 //! session of its own, does not count. Further groups are found through `/proc`, so only on Linux.
 
+use std::time::{Duration, Instant};
+
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
 
 use super::job_control::own_group;
 use super::process::Process;
+
+/// How often to look whether only zombies are left. That reads all of `/proc`.
+const ZOMBIE_SCAN_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The groups that were found so far.
 pub(super) struct Groups {
@@ -16,6 +21,10 @@ pub(super) struct Groups {
     first: Option<Process>,
     /// A child of this process that does not belong to the command.
     helper: Option<Pid>,
+    /// When to look for zombies next.
+    next_scan: Instant,
+    /// The members at the last scan, if all of them were zombies.
+    zombies: Vec<i32>,
 }
 
 impl Groups {
@@ -26,6 +35,8 @@ impl Groups {
             further: Vec::new(),
             first: None,
             helper: None,
+            next_scan: Instant::now(),
+            zombies: Vec::new(),
         }
     }
 
@@ -54,13 +65,30 @@ impl Groups {
         }
     }
 
-    /// Whether all groups are empty. A process that this one may not signal counts too.
+    /// Whether no process of the groups runs. One that this process may not signal counts too.
     pub(super) fn have_ended(&mut self) -> bool {
-        let is_empty = |group| test_kill_process_group(group) == Err(Errno::SRCH);
-        self.all().all(is_empty) && {
+        let are_empty = self.all().all(is_empty) && {
             self.find();
             self.all().all(is_empty)
+        };
+        are_empty || self.have_only_zombies()
+    }
+
+    /// A zombie stays in its group until its parent reaps it, which a daemon may never do. Two scans
+    /// must agree, because a single one can miss the child of a process that exits meanwhile.
+    fn have_only_zombies(&mut self) -> bool {
+        let now = Instant::now();
+        if now < self.next_scan || !Process::are_all_listed() {
+            return false;
         }
+        self.next_scan = now + ZOMBIE_SCAN_INTERVAL;
+
+        self.find();
+        let is_member = |it: &Process| self.all().any(|group| group.as_raw_pid() == it.group);
+        let members = Process::all().filter(is_member);
+        let zombies: Option<Vec<_>> = members.map(|it| it.is_zombie.then_some(it.id)).collect();
+        let before = std::mem::replace(&mut self.zombies, zombies.unwrap_or_default());
+        !before.is_empty() && before == self.zombies
     }
 
     /// What still runs after SIGKILL, for a message. Zombies that nothing reaps do not count.
@@ -117,4 +145,8 @@ impl Groups {
             self.further.extend(group);
         }
     }
+}
+
+fn is_empty(group: Pid) -> bool {
+    test_kill_process_group(group) == Err(Errno::SRCH)
 }

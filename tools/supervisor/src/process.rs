@@ -31,6 +31,11 @@ impl Process {
         is_own_namespace().then(|| Process::read(pid.as_raw_pid()))?
     }
 
+    /// Whether [`Process::all`] includes the processes of other users.
+    pub(super) fn are_all_listed() -> bool {
+        is_own_namespace() && fs::read("/proc/1/stat").is_ok()
+    }
+
     /// Whether it has changed its user, as under `sudo`, so that this process may not signal it.
     pub(super) fn refuses_signals(&self) -> bool {
         Pid::from_raw(self.id).is_some_and(|pid| test_kill_process(pid) == Err(Errno::PERM))

@@ -20,7 +20,7 @@ use super::{ctrl_c, health_command, inherited};
 
 /// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to
 /// leave the group as a daemon. It is also how long a process may outlast a signal before it is
-/// reported, and the longest wait for a zombie that nothing reaps.
+/// reported.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How long the rest of the group has between SIGTERM and SIGKILL.
@@ -110,16 +110,7 @@ impl Supervisor {
         // never end.
         #[cfg(target_os = "linux")]
         let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
-        let watchdog = Watchdog::start(&mut command, role.grace());
-        if let Err(error) = &watchdog {
-            notify(&format!(
-                "warning: the program's children would survive a kill of this command, because its watchdog did not start: {error}"
-            ));
-            // Not in addition: the watchdog's SIGTERM would then end what the program starts in
-            // order to clean up. Commands run on the main thread.
-            keystead_platform::stop_with_this_thread(&mut command);
-        }
-        let watchdog = watchdog.ok();
+        let watchdog = Watchdog::start(&mut command, role.grace()).map_err(Error::Watchdog)?;
         // A server must not get Ctrl-C before it is drained.
         let is_job = matches!(role, Role::Job { .. });
         let foreground = terminal.as_ref().filter(|it| is_job && it.is_interactive());
@@ -134,9 +125,7 @@ impl Supervisor {
         let child = match spawned {
             Ok(child) => child,
             Err(error) => {
-                if let Some(watchdog) = watchdog {
-                    watchdog.dismiss();
-                }
+                watchdog.dismiss();
                 if let Some(sentinel) = sentinel {
                     sentinel.dismiss();
                 }
@@ -151,7 +140,7 @@ impl Supervisor {
         Ok(Supervisor {
             pid,
             groups: match is_job {
-                true => Groups::with_descendants(pid, watchdog.as_ref().map(Watchdog::pid)),
+                true => Groups::with_descendants(pid, Some(watchdog.pid())),
                 false => Groups::only(pid),
             },
             sentinel,
@@ -161,7 +150,7 @@ impl Supervisor {
             children,
             signals,
             terminal,
-            watchdog,
+            watchdog: Some(watchdog),
             was_asked_to_stop: false,
             got_sigint: false,
             group_has_sigterm: false,
@@ -293,7 +282,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the group has no process.
+    /// Waits until no process of the group runs.
     async fn group_ended(&mut self) {
         loop {
             // An orphan stays in its group until it is reaped. An error means that there is no
