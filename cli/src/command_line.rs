@@ -8,6 +8,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use keystead_config::Defaults;
 
 use crate::abbreviations::{expand_help, with_old_abbreviations};
+use crate::arguments::refuse_empty_options;
 use crate::command_error::Result;
 use crate::commands::alarm::Alarm;
 use crate::commands::auth::Auth;
@@ -173,17 +174,21 @@ fn frequent_commands(program: &'static str) -> clap::Command {
 
 /// Parses the arguments, which start with the program's name, and runs the command.
 pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
-    let read = frequent_commands(program)
-        .try_get_matches_from(&args)
-        .or_else(|_| definition(program).try_get_matches_from(&args))
-        .and_then(|matches| {
-            let mut line = CommandLine::from_arg_matches(&matches)?;
-            line.globals.record_sources(&matches);
-            line.globals.defaults = Defaults::of(program);
-            Ok(line)
-        });
+    let parse = |mut commands: clap::Command| {
+        let matches = commands.try_get_matches_from_mut(&args)?;
+        let mut line = CommandLine::from_arg_matches(&matches)?;
+        line.globals.record_sources(&matches);
+        line.globals.defaults = Defaults::of(program);
+        Ok(match line.globals.defaults {
+            Defaults::Keystead => refuse_empty_options(&commands, &matches).map(|()| line),
+            Defaults::Etcd => Ok(line),
+        })
+    };
+    let read: Result<_, clap::Error> =
+        parse(frequent_commands(program)).or_else(|_| parse(definition(program)));
     let CommandLine { globals, command } = match read {
-        Ok(read) => read,
+        Ok(Ok(read)) => read,
+        Ok(Err(refusal)) => return refusal.report(&[]),
         Err(error) if expand_help(&mut args, &error) => return run(program, args),
         Err(error) if import::expand_key(definition(program), &mut args, &error) => {
             return run(program, args);

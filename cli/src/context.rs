@@ -352,13 +352,3 @@ pub fn lease_id(arg: &str) -> Result<i64, String> {
         _ => Err(format!("strconv.ParseInt: parsing {arg:?}: invalid syntax")),
     }
 }
-
-/// Warns about extra arguments. They are ignored, as in etcdctl, which does not warn.
-pub fn warn_about_extra_args(args: &[OsString], accepted: usize) {
-    if let Some(arg) = args.get(accepted) {
-        let arg = arg.to_string_lossy();
-        anstream::eprintln!(
-            "Warning: {arg:?} and all arguments after it are ignored; quote values that contain spaces"
-        );
-    }
-}

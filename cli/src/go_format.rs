@@ -110,7 +110,7 @@ pub fn trim_line(line: &[u8]) -> &[u8] {
 }
 
 /// Splits a line into words as etcdctl does: at white space outside of quotes. Returns None if a
-/// quoted word has an invalid escape.
+/// quoted word has an invalid escape, or no end.
 pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut rest = line;
@@ -126,8 +126,8 @@ pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
                 words.push(rest[1..end - 1].to_vec());
                 end
             }
-            // Skip a quote that is never closed.
-            None if first.is_ascii_whitespace() || is_quote => 1,
+            None if is_quote => return None,
+            None if first.is_ascii_whitespace() => 1,
             None => {
                 let end = rest.iter().position(u8::is_ascii_whitespace);
                 let end = end.unwrap_or(rest.len());
@@ -251,7 +251,7 @@ mod tests {
             divided("get it's --prefix=\"x\""),
             ["get", "it's", "--prefix=\"x\""]
         );
-        assert_eq!(divided("\"open 'quote"), ["open", "quote"]);
+        assert_eq!(split_words(b"put k 'open"), None);
         assert_eq!(divided("'a''' "), ["a", ""]);
         assert_eq!(split_words(br#"put "\q""#), None);
         assert_eq!(

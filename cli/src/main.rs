@@ -3,6 +3,7 @@
 //! etcdctl prints; called as `etcdutl`, it has the commands of that tool.
 
 mod abbreviations;
+mod arguments;
 mod command_error;
 mod command_groups;
 mod command_line;

@@ -5,51 +5,47 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_client::Delete;
+use keystead_config::Defaults;
 
+use crate::arguments::{RangeConfirmation, RangeFlags};
 use crate::command_error::{CommandError, Result};
 use crate::commands::get::key_range;
 use crate::context::Context;
 use crate::go_format::quote;
 use crate::output::response::Response;
 
-/// How long the user can cancel the deletion of a range, in case the second argument was not meant
-/// as its end.
+/// How long etcdctl lets the user cancel the deletion of a range, in case the second argument was
+/// not meant as its end.
 const CANCEL_DELAY: Duration = Duration::from_secs(2);
 
 /// Deletes a key or a range of keys
 #[derive(Args)]
 #[command(after_help = "Example: keystead del sessions/ --prefix")]
 pub struct Del {
-    /// The key, and the end of the range (not included)
+    /// The key, and with --range the end of the range (not included)
     #[arg(value_names = ["KEY", "RANGE_END"], num_args = 0..)]
     args: Vec<OsString>,
-    /// Delete all keys with this prefix
-    #[arg(long)]
-    prefix: bool,
+    #[command(flatten)]
+    wide: RangeFlags,
+    #[command(flatten)]
+    confirmation: RangeConfirmation,
     /// Print the deleted keys and values
     #[arg(long)]
     prev_kv: bool,
-    /// Delete all keys from this one on
-    #[arg(long)]
-    from_key: bool,
-    /// Delete a range without a delay for cancelling
-    #[arg(long)]
-    range: bool,
 }
 
 impl Del {
     pub async fn run(self, context: Context) -> Result<()> {
-        let delete = self.delete().await?;
+        let delete = self.delete(context.defaults).await?;
         let result = context.client.delete_with(delete).await?;
         context.print(&Response::Delete(&result))
     }
 
-    /// Builds the request. Waits for a moment if a range is given without `--range`, so that the
-    /// user can cancel.
+    /// Builds the request.
     ///
     /// # Errors
-    /// The arguments contradict each other.
-    pub async fn delete(&self) -> Result<Delete> {
+    /// The arguments contradict each other, or may reach keys that the user did not mean.
+    pub async fn delete(&self, defaults: Defaults) -> Result<Delete> {
         let (key, end) = match &self.args[..] {
             [key] => (key, None),
             [key, end] => (key, Some(end)),
@@ -59,8 +55,10 @@ impl Del {
                 ));
             }
         };
-        let keys = key_range(key, end, self.prefix, self.from_key)?;
-        if end.is_some() && !self.range {
+        let keys = key_range(key, end, self.wide.prefix, self.wide.from_key)?;
+        if defaults == Defaults::Keystead {
+            self.confirmation.check(key, end, &self.wide)?;
+        } else if end.is_some() && !self.confirmation.range {
             anstream::eprintln!(
                 "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to cancel. \
                  You can provide `--range` flag to avoid the delay.",

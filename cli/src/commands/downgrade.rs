@@ -6,7 +6,7 @@ use clap::Subcommand;
 use keystead_client::DowngradeStep;
 
 use crate::command_error::{CommandError, Result};
-use crate::context::{Context, warn_about_extra_args};
+use crate::context::Context;
 use crate::output::response::Response;
 
 /// Prepares a cluster for members of the previous minor version of etcd
@@ -40,9 +40,11 @@ impl Downgrade {
         let (step, name) = match &self {
             Downgrade::Validate { args } => (DowngradeStep::Validate(target(args)?), "validate"),
             Downgrade::Enable { args } => (DowngradeStep::Enable(target(args)?), "enable"),
-            Downgrade::Cancel { args } => {
-                warn_about_extra_args(args, 0);
-                (DowngradeStep::Cancel, "cancel")
+            Downgrade::Cancel { args } if args.is_empty() => (DowngradeStep::Cancel, "cancel"),
+            Downgrade::Cancel { .. } => {
+                return Err(CommandError::arguments(
+                    "downgrade cancel takes no arguments",
+                ));
             }
         };
         let cluster = &context.client.downgrade(step).await?;

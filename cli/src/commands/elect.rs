@@ -7,6 +7,7 @@ use clap::Args;
 use keystead_client::{Election, Header, KeyRange, LeaderEvent, Range, RangeResult};
 use keystead_supervisor::StopSignals;
 
+use crate::arguments::refuse_empty;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::response::Response;
@@ -44,6 +45,7 @@ impl Elect {
 }
 
 async fn campaign(context: &Context, name: &OsString, proposal: &OsString) -> Result<()> {
+    refuse_empty(name, "the name of an election")?;
     let mut signals = StopSignals::listen()?;
     let election = context.client.election(bytes(name)).with_ttl(TTL);
     let leadership = tokio::select! {

@@ -5,8 +5,9 @@ use std::ffi::OsString;
 use clap::Args;
 use keystead_client::{Client, KeyRange, Order, Range, RangeResult, Scan, Sort, SortBy};
 
+use crate::arguments::refuse_surplus;
 use crate::command_error::{CommandError, Exit, Result};
-use crate::context::{Context, bytes, warn_about_extra_args};
+use crate::context::{Context, bytes};
 use crate::output::Format;
 use crate::output::response::Response;
 use crate::revision_or_time::RevisionOrTime;
@@ -102,13 +103,18 @@ impl Get {
             ));
         }
         context.printer.value_only = self.print_value_only;
-        if is_streamed {
-            stream(&context, range, &mut result).await?;
-        } else if result.more && (result.kvs.len() as i64) < self.limit {
-            anstream::eprintln!(
-                "Warning: only {} keys fit in the member's memory budget; use --stream to read up to the limit",
+        // A member shortens a page that exceeds its memory budget.
+        let is_short = !self.count_only && result.more && (result.kvs.len() as i64) < self.limit;
+        if is_short && check_streamable(&range).is_err() {
+            let message = format!(
+                "only {} keys fit in the member's memory budget; lower --limit, or omit the sort order and the revision filters",
                 result.kvs.len()
             );
+            return Err(CommandError::new(Exit::Error, message));
+        }
+        if is_streamed || is_short {
+            result.kvs.clear();
+            stream(&context, range, &mut result).await?;
         }
         context.print(&Response::Range(&result))
     }
@@ -144,7 +150,7 @@ impl Get {
                 "`--keys-only` and `--count-only` cannot be set at the same time, choose one",
             ));
         }
-        warn_about_extra_args(&self.args, 2);
+        refuse_surplus(&self.args, 2)?;
         let keys = key_range(key, self.args.get(1), self.prefix, self.from_key)?;
         let (min_create, max_create) = (
             self.min_create_rev.revision()?,

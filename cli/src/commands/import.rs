@@ -11,6 +11,7 @@ use clap::{Args, Command};
 use keystead_client::text_file;
 use keystead_history::{self as history, File, Format};
 
+use crate::arguments::refuse_empty_prefix;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
@@ -71,6 +72,9 @@ impl Import {
     }
 
     pub async fn run(self, context: Context) -> Result<()> {
+        if let Some(prefix) = &self.prefix {
+            refuse_empty_prefix(prefix, self.options.raw_prefix)?;
+        }
         let invalid = |why| {
             let message = format!("{}: {why}", self.file.display());
             CommandError::new(Exit::InvalidInput, message)

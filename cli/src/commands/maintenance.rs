@@ -6,7 +6,8 @@ use std::ffi::OsString;
 use clap::{Args, Subcommand};
 use keystead_client::MaintenanceTarget;
 
-use crate::command_error::{CommandError, Result};
+use crate::arguments::refuse_empty;
+use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::response::Response;
 
@@ -25,6 +26,9 @@ Example: keystead maintenance start services/api 10.0.0.1:8080 --reason 'bad dis
         /// The reason for the maintenance, shown to other users
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
+        /// Start it even if no such instance is registered now, for those that register later
+        #[arg(long)]
+        force: bool,
     },
     /// Puts an instance, or all instances of a host, back into rotation
     #[command(after_help = "Example: keystead maintenance end --host 10.0.0.1")]
@@ -59,8 +63,15 @@ pub struct Target {
 impl Maintenance {
     pub async fn run(self, context: Context) -> Result<()> {
         match self {
-            Maintenance::Start { target, reason } => {
+            Maintenance::Start {
+                target,
+                reason,
+                force,
+            } => {
                 let (target, reason) = (target.parse()?, reason.unwrap_or_default());
+                if !force && !context.client.knows_maintenance_target(&target).await? {
+                    return Err(unknown(&target));
+                }
                 let started = context.client.start_maintenance(&target, &reason).await?;
                 context.printer.print_maintenance_started(&target, &started)
             }
@@ -79,8 +90,28 @@ impl Maintenance {
     }
 }
 
+/// An operator who has mistyped a host must not go on to reboot it.
+fn unknown(target: &MaintenanceTarget) -> CommandError {
+    let cause = match target {
+        MaintenanceTarget::Instance { service, .. } => format!(
+            "no such instance is registered; `keystead resolve {} --all` shows the addresses",
+            String::from_utf8_lossy(service)
+        ),
+        MaintenanceTarget::Host { prefix, .. } => format!(
+            "the host has no instance below {:?}; check its spelling and --prefix",
+            String::from_utf8_lossy(prefix)
+        ),
+    };
+    let message =
+        format!("{cause}. --force starts the maintenance for instances that register later");
+    CommandError::new(Exit::Error, message)
+}
+
 impl Target {
     fn parse(self) -> Result<MaintenanceTarget> {
+        if let Some(service) = &self.service {
+            refuse_empty(service, "the name of a service")?;
+        }
         match (self.service, self.address, self.host) {
             (Some(service), Some(address), None) => Ok(MaintenanceTarget::Instance {
                 service: bytes(&service),

@@ -1,12 +1,21 @@
 //! `member`: lists, adds, removes, updates and promotes members.
 
-use clap::Subcommand;
+use std::time::Duration;
 
-use crate::command_error::{CommandError, Result};
+use clap::Subcommand;
+use futures::future::join_all;
+use keystead_client::Member;
+use keystead_config::Defaults;
+
+use crate::arguments::refuse_empty;
+use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::get::serializable;
 use crate::context::Context;
 use crate::member_name::member_id;
 use crate::output::response::Response;
+
+/// How long a member may take to show that it runs.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Lists and changes the members of the cluster
 #[derive(Subcommand)]
@@ -124,12 +133,50 @@ async fn add(context: &Context, args: &[String], peer_urls: &str, learner: bool)
             )));
         }
     };
-    let added = context.client.add_member(urls(peer_urls)?, learner).await?;
+    refuse_empty(name, "the name of a member")?;
+    let urls = urls(peer_urls)?;
+    if !learner && context.defaults == Defaults::Keystead {
+        require_quorum_without(context, name).await?;
+    }
+    let added = context.client.add_member(urls, learner).await?;
     context.print(&Response::MemberAdded {
         added: &added,
         name,
         peer_urls,
     })
+}
+
+/// A new voter counts for the quorum before it runs, and without a quorum it cannot be removed again.
+/// A server does not check that for a single member, or with `--strict-reconfig-check=false`.
+async fn require_quorum_without(context: &Context, name: &str) -> Result<()> {
+    let mut voters = context.client.members().await?.members;
+    voters.retain(|member| !member.is_learner);
+    let responses = join_all(voters.iter().map(|it| responds(context, it))).await;
+    let running = responses.into_iter().filter(|responds| *responds).count();
+
+    let total = voters.len() + 1;
+    let quorum = total / 2 + 1;
+    if running >= quorum {
+        return Ok(());
+    }
+    let message = format!(
+        "adding a voting member would stop the cluster until it runs: the quorum would be {quorum} of {total}, and only \
+         {running} responded. Add it with --learner, start it, and then run `keystead member promote {name}`"
+    );
+    Err(CommandError::new(Exit::Error, message))
+}
+
+async fn responds(context: &Context, member: &Member) -> bool {
+    let asked = member.client_urls.iter().map(async |url| {
+        let status = context
+            .at(url)?
+            .with_deadline(PROBE_TIMEOUT)
+            .status()
+            .await?;
+        Ok::<_, CommandError>(status.header.member_id)
+    });
+    let ids = join_all(asked).await;
+    ids.iter().flatten().any(|id| *id == member.id)
 }
 
 async fn only(context: &Context, args: &[String]) -> Result<u64> {

@@ -83,7 +83,7 @@ pub struct Once {
     #[arg(long, value_name = "SECONDS", default_value_t = JobRun::TTL.as_secs(), value_parser = crate::seconds::positive)]
     ttl: u64,
     /// Show the jobs with the results and output of their last runs, and their skipped times
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["stray", "program"])]
     list: bool,
 }
 
@@ -143,10 +143,13 @@ impl Once {
         let executed = execute(command, &run, Duration::from_secs(self.ttl), &mut signals).await;
         let outcome = executed.unwrap_or_else(RunOutcome::not_started);
         if let Err(error) = run.finish(i32::from(outcome.code), outcome.output).await {
-            report(&format!(
-                "Warning: the result was not recorded: {}",
-                error.message
-            ));
+            let lost = |why: &str| {
+                format!("the result was not recorded, so the run may count as lost: {why}")
+            };
+            match outcome.code {
+                0 => return Err(CommandError::new(Exit::Error, lost(&error.message))),
+                _ => report(&lost(&error.message)),
+            }
         }
         match outcome.code {
             0 => Ok(()),
@@ -164,9 +167,10 @@ impl Once {
             }
             (None, Some(every)) => {
                 if self.tick && matches!(every.as_secs() / 86_400, 30 | 31) {
-                    report(
-                        "Warning: no period fits a calendar month, so a monthly job would miss runs: use --cron",
-                    );
+                    return Err(CommandError::arguments(
+                        "no period fits a calendar month, so a monthly job would miss runs; use --cron @monthly, \
+                         or omit --tick to count the period from the last run",
+                    ));
                 }
                 client.job(bytes(name), every)
             }

@@ -18,8 +18,8 @@ pub struct PlanOptions {
     /// Readers may then see a partial result
     #[arg(long)]
     split: bool,
-    /// Allow a prefix without a trailing slash to change keys under similar prefixes: `app` also
-    /// matches `app2/db`
+    /// Allow an empty prefix, and changes of keys under similar prefixes: `app` also matches
+    /// `app2/db`
     #[arg(long)]
     pub raw_prefix: bool,
 }

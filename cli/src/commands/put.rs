@@ -7,8 +7,9 @@ use clap::Args;
 use keystead_client::bytes::Bytes;
 use keystead_client::{self as client};
 
+use crate::arguments::refuse_surplus;
 use crate::command_error::{CommandError, Result};
-use crate::context::{Context, bytes, lease_id, warn_about_extra_args};
+use crate::context::{Context, bytes, lease_id};
 use crate::output::response::Response;
 
 const USAGE: &str = "put command needs 1 argument and input from stdin or 2 arguments";
@@ -57,7 +58,7 @@ impl Put {
                 "put command needs only 1 argument when 'ignore-value' is set",
             ));
         }
-        warn_about_extra_args(&self.args, 2);
+        refuse_surplus(&self.args, 2)?;
         let value = match self.args.get(1) {
             _ if self.ignore_value => Bytes::new(),
             Some(value) => bytes(value),

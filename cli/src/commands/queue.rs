@@ -6,6 +6,7 @@ use clap::Args;
 use keystead_client::QueueStatus;
 use serde_json::json;
 
+use crate::arguments::refuse_empty;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::coordination::{queue_json, queue_text};
@@ -30,6 +31,7 @@ pub struct Queue {
 
 impl Queue {
     pub async fn run(self, context: Context) -> Result<()> {
+        refuse_empty(&self.name, "the name of a queue")?;
         let mut queue = context.client.queue(bytes(&self.name));
         if let Some(name) = &self.dead_letter {
             queue = queue.with_dead_letter(bytes(name));

@@ -2,9 +2,11 @@
 
 use std::ffi::{OsStr, OsString};
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use keystead_client::{Access, KeyRange, Permission};
+use keystead_config::Defaults;
 
+use crate::arguments::{RangeConfirmation, RangeFlags, refuse_surplus};
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, bytes};
 use crate::output::response::Response;
@@ -48,6 +50,8 @@ pub enum Role {
         args: Vec<OsString>,
         #[command(flatten)]
         wide: RangeFlags,
+        #[command(flatten)]
+        confirmation: RangeConfirmation,
     },
     /// Revokes a permission. The key or range must be exactly the one that was granted
     #[command(after_help = "Example: keystead role revoke-permission readers config/ --prefix")]
@@ -58,17 +62,6 @@ pub enum Role {
         #[command(flatten)]
         wide: RangeFlags,
     },
-}
-
-/// Options that extend a single key to a range.
-#[derive(Args)]
-pub struct RangeFlags {
-    /// All keys with this prefix
-    #[arg(long)]
-    prefix: bool,
-    /// All keys from this one on
-    #[arg(long)]
-    from_key: bool,
 }
 
 impl Role {
@@ -102,7 +95,11 @@ impl Role {
                     format!("Role {name} deleted"),
                 )
             }
-            Role::GrantPermission { args, wide } => {
+            Role::GrantPermission {
+                args,
+                wide,
+                confirmation,
+            } => {
                 let [name, access, key, rest @ ..] = &args[..] else {
                     return Err(CommandError::arguments(
                         "role grant command requires role name, permission type, and key [endkey] as its argument",
@@ -110,7 +107,11 @@ impl Role {
                 };
                 let name = name.to_string_lossy().into_owned();
                 let access = access_named(access)?;
-                let keys = wide.keys(key, rest.first())?;
+                refuse_surplus(&args, 4)?;
+                let keys = permitted_keys(key, rest.first(), &wide)?;
+                if context.defaults == Defaults::Keystead {
+                    confirmation.check(key, rest.first(), &wide)?;
+                }
                 let permission = Permission { access, keys };
                 let header = client.grant_permission(&name, permission).await?;
                 (header, format!("Role {name} updated"))
@@ -122,7 +123,8 @@ impl Role {
                     ));
                 };
                 let name = name.to_string_lossy().into_owned();
-                let keys = wide.keys(key, rest.first())?;
+                refuse_surplus(&args, 3)?;
+                let keys = permitted_keys(key, rest.first(), &wide)?;
                 let header = client.revoke_permission(&name, keys.clone()).await?;
                 let key = key.to_string_lossy();
                 let range = match &keys.end[..] {
@@ -143,31 +145,29 @@ impl Role {
     }
 }
 
-impl RangeFlags {
-    fn keys(&self, key: &OsStr, end: Option<&OsString>) -> Result<KeyRange> {
-        let wide = self.prefix || self.from_key;
-        let key = bytes(key);
-        // A permission cannot start at the empty key, so it starts at the smallest possible one.
-        match end {
-            _ if self.prefix && self.from_key => Err(CommandError::arguments(
-                "--from-key and --prefix flags are mutually exclusive",
-            )),
-            _ if key.is_empty() && wide => Ok(KeyRange::all()),
-            _ if key.is_empty() => Ok(KeyRange::key(&b"\0"[..])),
-            Some(_) if wide => {
-                let flag = if self.prefix {
-                    "--prefix"
-                } else {
-                    "--from-key"
-                };
-                let message = format!("unexpected endkey argument with {flag} flag");
-                Err(CommandError::arguments(message))
-            }
-            Some(end) => Ok(KeyRange::between(key, bytes(end))),
-            None if self.prefix => Ok(KeyRange::prefix(key)),
-            None if self.from_key => Ok(KeyRange::from_key(key)),
-            None => Ok(KeyRange::key(key)),
+fn permitted_keys(key: &OsStr, end: Option<&OsString>, flags: &RangeFlags) -> Result<KeyRange> {
+    let wide = flags.prefix || flags.from_key;
+    let key = bytes(key);
+    // A permission cannot start at the empty key, so it starts at the smallest possible one.
+    match end {
+        _ if flags.prefix && flags.from_key => Err(CommandError::arguments(
+            "--from-key and --prefix flags are mutually exclusive",
+        )),
+        None if key.is_empty() && wide => Ok(KeyRange::all()),
+        _ if key.is_empty() && !wide => Ok(KeyRange::key(&b"\0"[..])),
+        Some(_) if wide => {
+            let flag = if flags.prefix {
+                "--prefix"
+            } else {
+                "--from-key"
+            };
+            let message = format!("unexpected endkey argument with {flag} flag");
+            Err(CommandError::arguments(message))
         }
+        Some(end) => Ok(KeyRange::between(key, bytes(end))),
+        None if flags.prefix => Ok(KeyRange::prefix(key)),
+        None if flags.from_key => Ok(KeyRange::from_key(key)),
+        None => Ok(KeyRange::key(key)),
     }
 }
 

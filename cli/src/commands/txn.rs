@@ -3,11 +3,12 @@
 //! otherwise. An empty line ends each list.
 
 use std::ffi::OsString;
-use std::io::{BufRead, stdin};
+use std::io::{BufRead, IsTerminal, stdin};
 use std::os::unix::ffi::OsStringExt;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 use keystead_client::{self as client, Compare, Op, Relation};
+use keystead_config::Defaults;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::del::Del;
@@ -50,6 +51,10 @@ impl Txn {
             ));
         }
         let txn = self.read(&context, &mut stdin().lock()).await?;
+        // A person, and a script for etcdctl, may wait for the result before closing the input.
+        if context.defaults == Defaults::Keystead && !self.interactive && !stdin().is_terminal() {
+            refuse_rest(stdin().lock())?;
+        }
         let result = context.client.txn(txn).await?;
         context.print(&Response::Txn(&result))
     }
@@ -63,9 +68,9 @@ impl Txn {
         let compares: Result<Vec<_>> = paragraph(input)?.iter().map(|line| compare(line)).collect();
         let compares = compares?;
         prompt("success requests (get, put, del):")?;
-        let then = operations(&paragraph(input)?).await?;
+        let then = operations(&paragraph(input)?, context.defaults).await?;
         prompt("failure requests (get, put, del):")?;
-        let otherwise = operations(&paragraph(input)?).await?;
+        let otherwise = operations(&paragraph(input)?, context.defaults).await?;
         Ok(client::Txn::when(compares).then(then).otherwise(otherwise))
     }
 }
@@ -94,6 +99,18 @@ fn paragraph(input: &mut impl BufRead) -> Result<Vec<Vec<u8>>> {
     }
 }
 
+/// Refuses text after the last list. One empty line too many moves operations there.
+fn refuse_rest(input: impl BufRead) -> Result<()> {
+    for line in input.split(b'\n') {
+        if !trim_line(&line.map_err(|error| invalid(error.to_string()))?).is_empty() {
+            return Err(invalid(
+                "text follows the third list; end each list with exactly one empty line, and run one txn for each transaction",
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Splits text at the first byte for which `is_end` returns true. That byte is dropped.
 fn cut(text: &[u8], is_end: impl Fn(&u8) -> bool) -> Option<(&[u8], &[u8])> {
     let end = text.iter().position(is_end)?;
@@ -109,7 +126,12 @@ fn compare(bytes: &[u8]) -> Result<Compare> {
     let rest = rest.strip_prefix(b")").ok_or_else(malformed)?;
     let (relation, rest) =
         cut(rest.trim_ascii_start(), u8::is_ascii_whitespace).ok_or_else(malformed)?;
-    let (value, _) = unquote(rest.trim_ascii_start()).ok_or_else(malformed)?;
+    let (value, rest) = unquote(rest.trim_ascii_start()).ok_or_else(malformed)?;
+    if !rest.is_empty() {
+        return Err(invalid(format!(
+            "malformed comparison: {line} (text follows the value; put each comparison on a line of its own)"
+        )));
+    }
     let relation = match relation {
         b"=" => Relation::Equal,
         b"!=" => Relation::NotEqual,
@@ -147,15 +169,15 @@ enum Operation {
     Del(Del),
 }
 
-async fn operations(lines: &[Vec<u8>]) -> Result<Vec<Op>> {
+async fn operations(lines: &[Vec<u8>], defaults: Defaults) -> Result<Vec<Op>> {
     let mut operations = Vec::with_capacity(lines.len());
     for line in lines {
-        operations.push(operation(line).await?);
+        operations.push(operation(line, defaults).await?);
     }
     Ok(operations)
 }
 
-async fn operation(bytes: &[u8]) -> Result<Op> {
+async fn operation(bytes: &[u8], defaults: Defaults) -> Result<Op> {
     let line = String::from_utf8_lossy(bytes);
     let args = split_words(bytes).ok_or_else(|| invalid("invalid quoted string"))?;
     if args.len() < 2 {
@@ -167,7 +189,7 @@ async fn operation(bytes: &[u8]) -> Result<Op> {
     match read.map_err(|_| invalid(format!("invalid txn request: {line}")))? {
         Operation::Put(put) => Ok(Op::Put(put.put(no_value)?)),
         Operation::Get(get) => Ok(Op::Range(get.range()?)),
-        Operation::Del(del) => Ok(Op::Delete(del.delete().await?)),
+        Operation::Del(del) => Ok(Op::Delete(del.delete(defaults).await?)),
     }
 }
 
@@ -192,7 +214,7 @@ mod tests {
                 Compare::value("k", Relation::NotEqual, "v\0"),
             ),
             (
-                r#"ver(`k`) < "2" and what follows"#,
+                r#"ver(`k`) < "2""#,
                 Compare::version("k", Relation::Less, 2),
             ),
             (
@@ -220,6 +242,7 @@ mod tests {
             r#"mod("k") >= "0""#,
             r#"mod("k")>"0""#,
             r#"mod("k") > "many""#,
+            r#"mod("k") > "0" && mod("l") > "0""#,
             r#"size("k") > "0""#,
             r#"lease("k") = "xyz""#,
         ] {
@@ -234,9 +257,12 @@ mod tests {
             "get key --prefix",
             "del 'a b' --prev-kv",
         ];
-        let read = operations(&lines.map(|line| line.as_bytes().to_vec()))
-            .await
-            .expect("valid operations");
+        let read = operations(
+            &lines.map(|line| line.as_bytes().to_vec()),
+            Defaults::Keystead,
+        )
+        .await
+        .expect("valid operations");
         let expected = [
             Op::Put(client::Put {
                 lease: 31,
@@ -252,17 +278,22 @@ mod tests {
         for line in [
             "get",
             "put k",
+            "put k hello world",
+            "put k \"open",
             "move a b",
             "get k --no-such",
             "put k \"\\q\"",
         ] {
-            assert!(operation(line.as_bytes()).await.is_err(), "{line}");
+            assert!(
+                operation(line.as_bytes(), Defaults::Etcd).await.is_err(),
+                "{line}"
+            );
         }
     }
 
     #[tokio::test]
     async fn keys_and_values_may_be_any_bytes() {
-        let read = operation(b"put k\xff \"v\xfe\"")
+        let read = operation(b"put k\xff \"v\xfe\"", Defaults::Keystead)
             .await
             .expect("a valid operation");
         assert_eq!(

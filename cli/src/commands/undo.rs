@@ -8,6 +8,7 @@ use keystead_backup::{Archive, ChainId, Identities, Storage};
 use keystead_client::Kind;
 use keystead_history::{self as history, Action, Error, Prefix, When};
 
+use crate::arguments::refuse_empty_prefix;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
@@ -73,6 +74,9 @@ impl Undo {
 
     async fn undo(&self, context: &Context, backup: Option<&Archive>) -> Result<()> {
         let prefix = self.prefix.as_ref().or(self.within.as_ref());
+        if let Some(prefix) = prefix {
+            refuse_empty_prefix(prefix, self.options.raw_prefix)?;
+        }
         let undo = history::Undo {
             client: &context.client,
             prefix: Prefix {

@@ -1,13 +1,16 @@
 //! `user`: manages users.
 
-use std::io::stdin;
+use std::io::{self, IsTerminal, stdin};
 
 use clap::{Args, Subcommand};
+use keystead_client::text_file::read_secret_from;
 
 use crate::command_error::{CommandError, Result};
 use crate::context::{Context, ask_password};
 use crate::output::response::Response;
-use crate::terminal::report;
+
+const EMPTY_PASSWORD: &str =
+    "empty password; `user add --no-password` adds a user who logs in with a certificate";
 
 /// Manages users
 #[derive(Subcommand)]
@@ -87,7 +90,7 @@ pub enum User {
 /// How to read a password.
 #[derive(Args)]
 pub struct Password {
-    /// Prompt for the password. Set to false to read it from the standard input
+    /// Prompt for the password. Set to false to read it from the standard input, like a password file
     #[arg(long, default_value = "true")]
     interactive: bool,
 }
@@ -124,6 +127,7 @@ impl User {
                     Some(("", _)) => {
                         return Err(CommandError::arguments("empty user name is not allowed"));
                     }
+                    Some((_, "")) => return Err(CommandError::arguments(EMPTY_PASSWORD)),
                     Some((name, password)) => (name, Some(password.to_owned())),
                     None => (name, Some(password.read(name)?)),
                 };
@@ -143,10 +147,6 @@ impl User {
                 let usage = "user passwd command requires user name as its argument";
                 let name = only(&args, usage)?;
                 let password = password.read(name)?;
-                if password.is_empty() {
-                    // The server would store no hash, and no login would succeed.
-                    return Err(CommandError::arguments("empty password"));
-                }
                 let header = client.change_password(name, password).await?;
                 (header, "Password updated".to_owned())
             }
@@ -201,25 +201,37 @@ fn only<'a>(args: &'a [String], usage: &str) -> Result<&'a str> {
 impl Password {
     fn read(&self, name: &str) -> Result<String> {
         if !self.interactive {
-            let mut line = String::new();
-            stdin().read_line(&mut line)?;
-            let mut words = line.split_whitespace();
-            let password = words.next().unwrap_or_default();
-            if words.next().is_some() {
-                report("Warning: as in etcdctl, only the first word of the line is the password");
-            }
-            return Ok(password.to_owned());
+            return match password_from_stdin() {
+                Ok(password) if password.contains('\n') => Err(CommandError::arguments(
+                    "stdin has more than one line; pass only the password",
+                )),
+                Ok(password) => Ok(password),
+                Err(error) => Err(CommandError::arguments(format!(
+                    "cannot read the password from stdin: {error}; redirect a file that contains it"
+                ))),
+            };
         }
         let ask = |prompt: String| {
             ask_password(&prompt).map_err(|failure| CommandError::arguments(failure.message()))
         };
         let password = ask(format!("Password of {name}: "))?;
         if password.is_empty() {
-            return Err(CommandError::arguments("empty password"));
+            return Err(CommandError::arguments(EMPTY_PASSWORD));
         }
         if ask(format!("Type password of {name} again for confirmation: "))? != password {
             return Err(CommandError::arguments("given passwords are different"));
         }
         Ok(password)
     }
+}
+
+/// Reads stdin as `--password-file` and a profile read their files. A terminal has no end, so its
+/// first line counts.
+fn password_from_stdin() -> io::Result<String> {
+    if !stdin().is_terminal() {
+        return read_secret_from(stdin());
+    }
+    let mut line = String::new();
+    stdin().read_line(&mut line)?;
+    read_secret_from(line.as_bytes())
 }

@@ -4,6 +4,7 @@
 use std::io::{self, Write};
 
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use keystead_history::{Action, Listing, Report};
 use keystead_proto::history::{Author, Cause, Change};
 use serde_json::{Value, json};
@@ -109,7 +110,9 @@ fn kind(change: &Change) -> &'static str {
 /// In the local zone, and in a form that every command takes again.
 fn time(author: &Author) -> Option<String> {
     let time = Timestamp::from_millisecond(author.time_ms).ok()?;
-    Some(timestamp::format_in_zone(time, &timestamp::local_zone()))
+    // The text includes its offset, so it is right in any zone.
+    let zone = timestamp::local_zone().unwrap_or(TimeZone::UTC);
+    Some(timestamp::format_in_zone(time, &zone))
 }
 
 fn who(author: &Author) -> String {

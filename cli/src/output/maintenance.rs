@@ -29,18 +29,6 @@ impl Printer {
         fields["out_of_rotation"] = self.instances_json(&started.covered);
         fields["unaware"] = self.instances_json(&started.unaware);
         self.text_or_json(&lines, &fields)?;
-        if started.covered.is_empty() {
-            notice(&match target {
-                MaintenanceTarget::Instance { service, .. } => format!(
-                    "warning: no such instance is registered now; `keystead resolve {} --all` shows the addresses",
-                    text(service, false)
-                ),
-                MaintenanceTarget::Host { prefix, .. } => format!(
-                    "warning: the host has no instance below {:?} now; check its spelling and --prefix",
-                    String::from_utf8_lossy(prefix)
-                ),
-            });
-        }
         for entry in &started.unaware {
             notice(&format!(
                 "warning: the client of {} does not follow maintenance; if it registers again, repeat this command",

@@ -1,40 +1,29 @@
-//! Finds the local time zone as `date` does, and warns where it has to assume one.
+//! Finds the local time zone as `date` does. It does not guess what a wrong `TZ` means.
 
 use std::path::Path;
 use std::sync::LazyLock;
 use std::{env, fs};
 
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::terminal::notice;
-
 const HOST_FILE: &str = "/etc/localtime";
-/// What glibc assumes if `TZ` has daylight saving time without its dates.
-const US_RULES: &str = "M3.2.0,M11.1.0";
 
-/// The zone that `TZ` specifies. If that is unset or invalid, the host's zone, or else UTC.
-pub fn local_zone() -> TimeZone {
-    static ZONE: LazyLock<TimeZone> = LazyLock::new(|| {
+/// The zone that `TZ` specifies. If that is unset, the host's zone, or else UTC.
+///
+/// # Errors
+/// `TZ` is misspelled, or has daylight saving time without its dates.
+pub fn local_zone() -> Result<TimeZone, String> {
+    static ZONE: LazyLock<Result<TimeZone, String>> = LazyLock::new(|| {
         let variable = env::var_os("TZ").map(|it| it.to_string_lossy().into_owned());
-        let (zone, warning) = select(variable.as_deref(), Path::new(HOST_FILE));
-        if let Some(warning) = warning {
-            notice(&format!(
-                "warning: {warning}; set TZ to a name such as Europe/Berlin"
-            ));
-        }
-        zone
+        select(variable.as_deref(), Path::new(HOST_FILE))
     });
     ZONE.clone()
 }
 
-fn select(variable: Option<&str>, host_file: &Path) -> (TimeZone, Option<String>) {
-    let host = || {
-        let zone = from_file(host_file).or_else(|| TimeZone::try_system_with_tz_env(None).ok());
-        zone.unwrap_or(TimeZone::UTC)
-    };
+fn select(variable: Option<&str>, host_file: &Path) -> Result<TimeZone, String> {
     let Some(variable) = variable else {
-        return (host(), None);
+        let zone = from_file(host_file).or_else(|| TimeZone::try_system_with_tz_env(None).ok());
+        return Ok(zone.unwrap_or(TimeZone::UTC));
     };
     // jiff does not list the database's directory `posix`, which repeats the zones.
     let name = variable
@@ -45,20 +34,9 @@ fn select(variable: Option<&str>, host_file: &Path) -> (TimeZone, Option<String>
         .then(|| from_file(Path::new(name)))
         .flatten();
     let zone = file.or_else(|| TimeZone::try_system_with_tz_env(Some(name.as_ref())).ok());
-    if let Some(zone) = zone.filter(|it| !it.is_unknown()) {
-        return (zone, None);
-    }
-
-    let (zone, cause) = match TimeZone::posix(&format!("{name},{US_RULES}")) {
-        Ok(zone) => (
-            zone,
-            "has no dates for daylight saving time, so those of the USA are used",
-        ),
-        Err(_) => (host(), "is not a known time zone, so the host's is used"),
-    };
-    let now = Timestamp::now().to_zoned_datetime(zone.clone());
-    let warning = format!("TZ={variable} {cause} (now {})", now.strftime("UTC%:z"));
-    (zone, Some(warning))
+    zone.filter(|it| !it.is_unknown()).ok_or_else(|| {
+        format!("TZ={variable} is not a known time zone; set it to a name such as Europe/Berlin, or give the time with its zone")
+    })
 }
 
 /// jiff goes by the name of a link's target. In a container that is UTC, even if the host's zone is
@@ -74,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_zone_is_that_of_date_or_comes_with_a_warning() {
+    fn the_zone_is_that_of_date_or_an_error() {
         // A zone file without transitions, nine hours ahead, under the name of UTC.
         let counts = [0, 0, 0, 0, 1, 4, 9 * 3600].map(u32::to_be_bytes).concat();
         let directory = tempfile::tempdir().expect("a directory");
@@ -89,18 +67,17 @@ mod tests {
         symlink(target, &link).expect("linked");
 
         let summer = "2026-07-01T00:00Z".parse().expect("a time");
-        for (variable, hours, warns) in [
-            (None, 9, false),
-            (link.to_str(), 9, false),
-            (Some(""), 0, false),
-            (Some(":posix/Europe/Berlin"), 2, false),
-            (Some("CET-1CEST,M3.5.0,M10.5.0/3"), 2, false),
-            (Some("CET-1CEST"), 2, true),
-            (Some("Europe/Berln"), 9, true),
+        for (variable, hours) in [
+            (None, Some(9)),
+            (link.to_str(), Some(9)),
+            (Some(""), Some(0)),
+            (Some(":posix/Europe/Berlin"), Some(2)),
+            (Some("CET-1CEST,M3.5.0,M10.5.0/3"), Some(2)),
+            (Some("CET-1CEST"), None),
+            (Some("Europe/Berln"), None),
         ] {
-            let (zone, warning) = select(variable, &link);
-            let found = (zone.to_offset(summer).seconds() / 3600, warning.is_some());
-            assert_eq!(found, (hours, warns), "{variable:?}");
+            let found = select(variable, &link).map(|it| it.to_offset(summer).seconds() / 3600);
+            assert_eq!(found.ok(), hours, "{variable:?}");
         }
     }
 }

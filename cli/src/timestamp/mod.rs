@@ -30,9 +30,20 @@ pub struct ParsedTime {
 ///
 /// # Errors
 /// The text has none of these forms, or its date, its zone or daylight saving time makes it
-/// ambiguous.
+/// ambiguous. It depends on the local zone, and that is unknown.
 pub fn parse(text: &str) -> Result<ParsedTime, String> {
-    let time = parse_at(text, &ZonedDateTime::new(Timestamp::now(), local_zone()))?;
+    let now = Timestamp::now();
+    let in_zone = |zone| parse_at(text, &ZonedDateTime::new(now, zone));
+    let time = match local_zone() {
+        Ok(zone) => in_zone(zone)?,
+        Err(unknown) => {
+            let time = in_zone(TimeZone::UTC)?;
+            if in_zone(Offset::constant(1).to_time_zone()) != Ok(time) {
+                return Err(unknown);
+            }
+            time
+        }
+    };
     let is_universal = parse_universal(text).is_some();
     Ok(ParsedTime { time, is_universal })
 }

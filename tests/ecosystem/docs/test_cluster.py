@@ -123,7 +123,7 @@ def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single
 
 
 def test_a_profile_ranks_between_options_and_variables(single: Site) -> None:
-    single.run("keystead cert user cluster reader --read-prefix ''")
+    single.run("keystead cert user cluster reader --read-prefix '' --raw-prefix")
     cli = "keystead put k v"
     python = """python -c 'import keystead; keystead.Client(from_env=True).put("k", "v"); print("OK")'"""
     reader = "ETCDCTL_CERT=cluster/reader/client.crt ETCDCTL_KEY=cluster/reader/client.key"

@@ -65,7 +65,7 @@ scenario("an instance goes into maintenance and returns", {}, async (visit) => {
   const { cluster } = visit;
   const page = await visit.open("services");
   const row = page.getByRole("row").filter({ hasText: "10.0.0.1:80" });
-  await cluster.insist("maintenance", "start", "--host=idle.example", "--reason=new kernel");
+  await cluster.insist("maintenance", "start", "--host=idle.example", "--force", "--reason=new kernel");
   await shows(page.getByRole("row").filter({ hasText: "idle.example" }), "new kernel");
   cluster.command("register", TTL, "services/api", "10.0.0.1:80");
   await shows(row, "Healthy");

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
-use keystead_tests::{Kind, Server, Unary, eventually, post};
+use keystead_tests::{Kind, Server, Unary, eventually, keystead, post};
 use tonic::{Code, Status};
 
 use super::{MB, VALUE_BYTES, fill, key, metric};
@@ -87,6 +87,28 @@ async fn a_page_that_can_never_fit_is_shortened() {
     assert_eq!(keys, Vec::from_iter((0..KEYS).map(key)));
     assert!(metric(&server, "keystead_memory_shortened_pages_total").await > 0);
     assert_all_memory_returns(&server).await;
+}
+
+#[tokio::test]
+async fn get_prints_all_keys_up_to_its_limit_or_fails() {
+    let server = member(16).await;
+    let get = async |order| {
+        let mut get = tokio::process::Command::new(keystead());
+        get.arg(format!("--endpoints={}", server.address()));
+        get.args([
+            "get",
+            "k",
+            "--prefix",
+            "--limit=70",
+            "--command-timeout=2m",
+            order,
+        ]);
+        let output = get.output().await.expect("it runs");
+        let lines = String::from_utf8_lossy(&output.stdout).lines().count();
+        (output.status.code(), lines)
+    };
+    assert_eq!(get("--order=ASCEND").await, (Some(0), 2 * 70));
+    assert_eq!(get("--order=DESCEND").await, (Some(1), 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

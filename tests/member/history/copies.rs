@@ -73,7 +73,7 @@ async fn all_members_have_the_same_authors_also_after_a_snapshot_and_without_a_q
 #[tokio::test]
 async fn a_standby_and_a_restored_backup_have_the_authors_and_a_plain_snapshot_has_none() {
     let source = Server::keystead().await;
-    ok(&source, "put k1 v; put k2 v; del k --prefix").await;
+    ok(&source, "put k1 v; put k2 v; del k --prefix --raw-prefix").await;
     let _recorder = start_backup(&source, 4).await;
     let url = format!("--standby-of=http://{}", source.address());
     let mut standby = Server::prepare(Kind::Keystead, &[&url], &[]).expect("it is built");

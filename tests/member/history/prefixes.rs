@@ -4,7 +4,7 @@ use std::fs;
 
 use keystead_tests::Server;
 
-use super::{connect, contents, fails, ok, revision, run};
+use super::{connect, contents, fails, ok, revision};
 
 #[tokio::test]
 async fn a_forgotten_slash_is_refused_where_it_would_change_other_keys() {
@@ -22,14 +22,14 @@ async fn a_forgotten_slash_is_refused_where_it_would_change_other_keys() {
         ("import bare --prefix copy/", "lacks the final slash"),
         ("undo --prefix app 3 --force", "\"app2/db\""),
         ("undo 4 --within app", "\"app2/db\""),
+        ("export app", "\"app2/db\""),
     ] {
         fails(server, line, refusal).await;
     }
     assert!(
-        run(server, "export app")
+        ok(server, "export app --raw-prefix")
             .await
-            .2
-            .ends_with("outside app/: 1\n")
+            .contains("app2/db")
     );
     assert_eq!(revision(&connect(server)).await, 5);
 

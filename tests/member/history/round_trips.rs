@@ -87,9 +87,17 @@ async fn importing_an_export_restores_its_state_in_one_revision() {
         };
         for _ in 0..4 * rounds() {
             let (exported, mut text) = (change(client, random).await, Vec::new());
-            export(client, "a/".into(), Scan::default(), &mut text)
-                .await
-                .expect("exported");
+            export(
+                client,
+                Prefix {
+                    bytes: "a/".into(),
+                    is_raw: false,
+                },
+                Scan::default(),
+                &mut text,
+            )
+            .await
+            .expect("exported");
             let changed = change(client, random).await;
             let file = File::parse(str::from_utf8(&text).expect("text")).expect("a valid file");
             let plan = import.plan(client, file).await.expect("a plan");

@@ -59,7 +59,12 @@ async fn a_file_from_windows_is_imported_and_exported_as_it_was() {
         fails(server, "import all.json --prune", "no \"prefix\"").await;
         fs::write(server.directory().join("app.toml"), "[db]\nport = 5432").expect("written");
         fails(server, "import app.toml --prune", "add --prefix").await;
-        fails(server, "import app.toml --prune --prefix=", "add --prefix").await;
+        fails(
+            server,
+            "import app.toml --prune --prefix=",
+            "an empty prefix",
+        )
+        .await;
         ok(server, "import app.toml --prune --prefix copy/").await;
         assert_eq!(contents(server, "copy/").await, "copy/db/port 5432");
         let dump = ok(server, "get copy/ --prefix -w json").await;

@@ -173,8 +173,6 @@ async fn once_follows_a_cron_schedule_and_lists_the_times_that_it_skipped() {
         let (_, json, _) = run(server, "once --list -w json").await;
         let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
         assert_eq!(json[0]["skipped"][1], "2026-03-31T22:00:00Z");
-        let (code, _, errors) = run(server, "once --every 30d --tick older -- true").await;
-        assert!(code == 0 && errors.contains("use --cron"), "{errors}");
         let by_clock = format!("{once} other -- echo ran");
         let (code, output, _) = run(server, &by_clock).await;
         assert_eq!((code, output.as_str()), (0, "ran\n"));
@@ -317,7 +315,7 @@ async fn a_job_whose_output_cannot_be_written_fails() {
 async fn a_program_is_stopped_when_its_command_is_killed() {
     on_each(async |server| {
         let script = "trap 'touch stopped; exit' TERM; echo started; for _ in $(seq 1200); do sleep 0.1; done";
-        for line in ["lock x -- sh -c", "once --every 1h x -- sh -c", "register x a:1 -- sh -c"] {
+        for line in ["lock x -- sh -c", "once --every 1h x -- sh -c", "register x a:1 --no-check -- sh -c"] {
             let directory = tempfile::tempdir().expect("a temporary directory");
             let mut holder = command(server, line.split(' ').chain([script]));
             let holder = holder.current_dir(&directory).stdout(Stdio::piped());
@@ -338,6 +336,7 @@ async fn a_mistaken_job_is_explained_and_does_not_use_up_the_period() {
         for (arguments, expected, cause) in [
             ("--every 1h x echo --retry", 128, "`--` and a program"),
             ("--every 1h -- echo ran", 128, "the name of a job"),
+            ("--every 30d --tick x -- true", 128, "--cron @monthly"),
             ("x -- true", 128, "--cron EXPRESSION or --every"),
             ("--cron @often x -- true", 128, "invalid cron expression"),
             (

@@ -15,7 +15,7 @@ use super::{finish, run};
 /// The leases survive a frozen machine.
 const LOCK: &str = r#""$KEYSTEAD" lock --ttl 600 --grace 1s "$NAME" --"#;
 const ONCE: &str = r#""$KEYSTEAD" once --every 1h "$NAME" --"#;
-const REGISTER: &str = r#""$KEYSTEAD" register "$NAME" a:1 --ttl 10m --drain 0 --"#;
+const REGISTER: &str = r#""$KEYSTEAD" register "$NAME" a:1 --ttl 10m --drain 0 --no-check --"#;
 const COMMANDS: [&str; 3] = [LOCK, ONCE, REGISTER];
 const FLOCK: &str = "flock --shared --close /dev/null";
 
@@ -92,8 +92,8 @@ async fn a_program_inherits_what_it_would_under_flock() {
         ("umask 027;", "sh -c umask".to_owned(), every),
         ("ulimit -Sn 200;", "sh -c 'ulimit -n'".to_owned(), every),
         ("", "ls /proc/self/fd".to_owned(), every),
-        // `lock` empties stdin, and `once` records the outputs.
-        ("<&-", is_open(0), &[ONCE, REGISTER]),
+        ("<&-", is_open(0), every),
+        // `once` records the outputs.
         (">&-", is_open(1), not_piped),
         ("2>&-", is_open(2), not_piped),
         ("<&- >&- 2>&-", is_open(9), every),

@@ -8,7 +8,7 @@ use keystead_client::serde_json::{self, Value, json};
 use keystead_tests::{Kind, Server, eventually, keystead};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process_group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::process::Command;
 
 use super::running::{Running, next_line};
@@ -21,7 +21,12 @@ const SERVE: &str = "echo started; for _ in $(seq 3000); do sleep 0.1; done";
 
 /// `register` with a shell script as its program. In the script, `$0` is `keystead`.
 fn register(server: &Server, options: &str, script: &str) -> Command {
-    let line = format!("{REGISTER} {options} -- sh -c");
+    let check = if options.contains("--check") {
+        ""
+    } else {
+        "--no-check"
+    };
+    let line = format!("{REGISTER} {options} {check} -- sh -c");
     let mut register = command(server, line.split_whitespace());
     register.arg(script).arg(keystead());
     register
@@ -55,7 +60,7 @@ async fn health_page(health: Arc<Health>) -> String {
             let _ = socket.read(&mut [0; 4096]).await;
             let status = health.status.load(Ordering::Relaxed);
             health.responses.fetch_add(1, Ordering::Relaxed);
-            let response = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
+            let response = format!("HTTP/1.1 {status} X\r\nContent-Length: 6\r\n\r\nsecret");
             let _ = socket.write_all(response.as_bytes()).await;
         }
     });
@@ -76,6 +81,7 @@ async fn an_address_follows_its_check_and_the_reason_can_be_read() {
             "{REGISTER} {options} --check {url} --failure-threshold 6 --success-threshold 4"
         );
         let mut register = Running::start(&mut command(server, options.split(' ')));
+        register.reports(r#"error="secret""#).await;
         register.reports(&format!("a:1 is failing: {reason}")).await;
 
         let (code, output, errors) = run(server, "resolve svc/api").await;
@@ -117,6 +123,25 @@ async fn an_address_follows_its_check_and_the_reason_can_be_read() {
 }
 
 #[tokio::test]
+async fn the_address_of_a_program_is_listed_once_it_accepts_connections() {
+    let server = Server::keystead().await;
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let address = socket.local_addr().expect("it is bound");
+    let register = format!("register svc/api {address} --ttl 10m --drain 0 -- sleep 600");
+    let mut running = Running::start(&mut command(&server, register.split(' ')));
+    running.reports("--no-check").await;
+    assert_eq!(run(&server, "resolve svc/api").await.0, 69);
+
+    let _listener = socket.listen(1).expect("it is bound");
+    running.reports("registered").await;
+    let listed = line(0, &format!("{address}\n"), "");
+    assert_eq!(run(&server, "resolve svc/api").await, listed);
+    running.send(Signal::TERM);
+    running.code().await;
+}
+
+#[tokio::test]
 async fn a_check_that_hangs_fails_at_its_timeout() {
     let server = Server::start(Kind::Keystead, &[], &[])
         .await
@@ -150,15 +175,19 @@ async fn all_checks_must_pass_and_a_command_that_hangs_is_killed_with_its_childr
     // The supervisor of the program reaps the commands too.
     register.args(["--drain", "0", "--", "sleep", "600"]);
     let mut running = Running::start(register.current_dir(directory));
-    let reasons = format!("{url}: status 503 Service Unavailable; test: exit code 3: not ready");
+    let reasons = format!("{url}: status 503 Service Unavailable; test: exit code 3");
+    running.reports(r#"check="test" error="not ready""#).await;
     running.reports(&reasons).await;
     health.set(200);
     std::fs::write(directory.join("ready"), "").expect("written");
     running.reports("registered").await;
     std::fs::remove_file(directory.join("ready")).expect("removed");
-    running
-        .reports("a:1 is failing: test: exit code 3: not ready")
-        .await;
+    running.reports("a:1 is failing: test: exit code 3").await;
+    eventually("the stored reason", async || {
+        let all = json_of(&server, "resolve svc/api --all").await;
+        (all[0]["reason"] == "test: exit code 3").then_some(())
+    })
+    .await;
     running.send(Signal::TERM);
     running.code().await;
 
@@ -432,8 +461,8 @@ async fn a_mistaken_registration_is_explained_and_starts_nothing() {
     for (arguments, expected, cause) in [
         ("api", 1, "<ADDRESS>"),
         ("api/ a:1", 1, "must not end with a slash"),
-        ("api ", 1, "it is empty"),
-        ("api 10.0.0.1\t:80", 1, "a space"),
+        ("api ", 128, "it is empty"),
+        ("api 10.0.0.1\t:80", 128, "a space"),
         ("api a:1 python", 128, "put `--` before it"),
         ("api a:1 --metadata {zone:a}", 1, "expected JSON"),
         (
@@ -450,8 +479,8 @@ async fn a_mistaken_registration_is_explained_and_starts_nothing() {
         ("api a:1 --drain 5", 1, "missing unit"),
         ("api a:1 --check /health", 128, "must begin with http://"),
         ("api a:1 --check tcp://localhost", 128, "needs a port"),
-        ("api 10.0.0.1:", 1, "no port from 1 to 65535"),
-        ("api 10.0.0.1:99999", 1, "no port from 1 to 65535"),
+        ("api 10.0.0.1:", 128, "no port from 1 to 65535"),
+        ("api 10.0.0.1:99999", 128, "no port from 1 to 65535"),
         ("api a:1 --tag=", 128, "must not be empty"),
         ("api a:1 --check-command=", 1, "is empty"),
         ("api a:1 --check http://a --check-header Host", 1, "a colon"),
@@ -479,8 +508,20 @@ async fn a_mistaken_registration_is_explained_and_starts_nothing() {
             128,
             "open no.pem",
         ),
-        ("api a:1 -- no-such-program", 127, "not found in"),
-        ("api 0.0.0.0:80 -- ./Cargo.toml", 126, "specifies no host"),
+        ("api a:1 --no-check -- no-such-program", 127, "not found in"),
+        ("api a:1 --no-check -- ./Cargo.toml", 126, "not executable"),
+        ("api 0.0.0.0:80", 128, "specifies no host"),
+        (
+            "api postgres://app:secret@db/shop",
+            128,
+            "app:[redacted]@db",
+        ),
+        ("api unix:/run/api", 128, "--no-check"),
+        (
+            "api a:1 --no-check --check-command true",
+            1,
+            "cannot be used with",
+        ),
     ] {
         let (code, output, errors) =
             run(&server, &format!("register {arguments} -- echo ran")).await;

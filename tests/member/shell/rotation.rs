@@ -72,8 +72,10 @@ async fn a_mistaken_target_of_maintenance_is_explained() {
         ("services/api", 128, "a service and an address"),
         ("--host a:1", 1, "without a port"),
         ("--host a --prefix services/api/", 1, "the first part"),
-        ("--host typo", 0, "has no instance below"),
-        ("services/api typo:1", 0, "no such instance"),
+        ("--host typo", 1, "has no instance below"),
+        ("services/api typo:1", 1, "--force"),
+        ("--host later --force", 0, ""),
+        ("--host later", 0, ""),
     ] {
         let (code, _, errors) = run(&server, format!("maintenance start {arguments}").trim()).await;
         assert!(

@@ -18,7 +18,7 @@ use super::{command, connect, created, line, on_each, run};
 /// The lease survives a frozen machine.
 const LOCK: &str = "lock --ttl 600 --grace 1s x";
 const ONCE: &str = "once --every 1h --retry x";
-const REGISTER: &str = "register x a:1 --ttl 10m --drain 0";
+const REGISTER: &str = "register x a:1 --ttl 10m --drain 0 --no-check";
 
 /// A script whose child prints its process id and ignores SIGTERM.
 const STUBBORN: &str = r#"sh -c 'trap "" TERM; echo $$; exec sleep 600' & wait"#;
@@ -173,6 +173,19 @@ async fn the_lock_is_held_until_the_children_of_a_script_have_stopped() {
 }
 
 #[tokio::test]
+async fn a_zombie_that_a_daemon_never_reaps_does_not_delay_the_end() {
+    let server = server().await;
+    // The daemon leaves a child behind in the script's group, and reports its own id.
+    let text = "(sleep 600 & exec setsid sh -c 'echo $$; exec sleep 600') & wait";
+    for line in [LOCK, ONCE, REGISTER] {
+        let (mut running, daemon) = start(&server, line, text).await;
+        running.send(Signal::TERM);
+        running.code().await;
+        kill_process(daemon, Signal::KILL).expect("the daemon has outlived the command");
+    }
+}
+
+#[tokio::test]
 async fn nothing_is_left_after_a_command_and_its_group_are_killed() {
     let server = server().await;
     // The keys of a killed command stay, and a lock would wait for any key below its name.
@@ -299,7 +312,7 @@ async fn a_program_reads_the_terminal_and_is_suspended_with_its_command() {
     let unsuspended = "trap \"\" TTIN TTOU;";
     for (line, first, input) in [
         (ONCE, "", ""),
-        (LOCK, "", "</dev/tty"),
+        (LOCK, "", ""),
         (LOCK, unsuspended, "</dev/tty"),
         (REGISTER, "", "</dev/tty"),
     ] {

@@ -56,7 +56,7 @@ pub enum Error {
     },
     /// A prefix without its final slash matches a key that the user probably did not mean.
     #[error(
-        "the prefix {prefix:?} would also change {key:?}; end it with a slash, or add --raw-prefix to include such keys"
+        "the prefix {prefix:?} also matches {key:?}; end it with a slash, or add --raw-prefix to include such keys"
     )]
     AmbiguousPrefix {
         /// The prefix.

@@ -30,7 +30,7 @@ pub use formats::whole::read_whole_file;
 pub use formats::{Format, read_file};
 pub use listing::{Authors, Listing, Query, list};
 pub use plan::{Action, Item, Plan, Report};
-pub use prefix::Prefix;
+pub use prefix::{Prefix, is_directory};
 pub use service::{enable, revision_at};
 pub use transfer::{Exported, Import, export};
 pub use undo::{Undo, When};

@@ -1,11 +1,17 @@
-//! The prefix that limits an undo or an import. One without its final slash also matches its
-//! neighbours: `app` matches `app2/db`. That is usually a typing mistake, so a plan that would
-//! change a neighbour is refused.
+//! Decides whether a prefix is a directory. One without its final slash also matches its
+//! neighbours: `app` matches `app2/db`. That is usually a typing mistake, so an undo, an import or
+//! an export that would reach a neighbour is refused.
 
 use bytes::Bytes;
 use keystead_client::KeyRange;
 
 use crate::error::Error;
+
+/// Whether a prefix ends with a separator, so that it cannot end in the middle of a name. Any
+/// punctuation counts as one, because keys such as `app.db` and `app:db` are common.
+pub fn is_directory(prefix: &[u8]) -> bool {
+    prefix.last().is_some_and(u8::is_ascii_punctuation)
+}
 
 /// The keys that a command may change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,13 +27,9 @@ impl Prefix {
         KeyRange::prefix(self.bytes.clone())
     }
 
-    /// Whether it may end in the middle of a name. Any punctuation counts as a separator.
+    /// Whether it may end in the middle of a name.
     pub(crate) fn is_ambiguous(&self) -> bool {
-        !self.is_raw
-            && self
-                .bytes
-                .last()
-                .is_some_and(|it| !it.is_ascii_punctuation())
+        !self.is_raw && !self.bytes.is_empty() && !is_directory(&self.bytes)
     }
 
     /// Checks a key that begins with the prefix.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::io::Write;
 
 use bytes::Bytes;
-use keystead_client::{Client, KeyRange, Kind, Range, Scan};
+use keystead_client::{Client, Kind, Range, Scan};
 
 use crate::error::Error;
 use crate::file::{File, Origin, Writer};
@@ -23,8 +23,6 @@ pub struct Exported {
     pub keys: usize,
     /// The keys that were left out because they have a lease.
     pub leased: usize,
-    /// The keys in the file that only begin like the prefix, as `app2/db` does with `app`.
-    pub neighbours: usize,
     /// The revision at which they were read.
     pub revision: i64,
 }
@@ -33,28 +31,25 @@ pub struct Exported {
 /// not grow with the keys.
 ///
 /// # Errors
-/// [`Error::Cluster`] and [`Error::Output`]. What was written until then is not valid JSON.
+/// [`Error::AmbiguousPrefix`], [`Error::Cluster`] and [`Error::Output`]. What was written until then
+/// is not valid JSON.
 pub async fn export(
     client: &Client,
-    prefix: Bytes,
+    prefix: Prefix,
     scan: Scan,
     out: impl Write,
 ) -> Result<Exported, Error> {
-    let keys = KeyRange::prefix(prefix.clone());
+    let keys = prefix.range();
     let mut scanner = client.scan(Scan { keys, ..scan });
     // A call that is refused leaves no output.
     let mut next = scanner.next().await?;
-    let mut file = Writer::begin(out, &prefix)?;
-    let prefix = Prefix {
-        bytes: prefix,
-        is_raw: false,
-    };
-    let (mut keys, mut leased, mut neighbours) = (0, 0, 0);
+    let mut file = Writer::begin(out, &prefix.bytes)?;
+    let (mut keys, mut leased) = (0, 0);
     while let Some(kv) = next {
         if kv.lease == 0 {
+            prefix.check(&kv.key)?;
             file.add(&kv.key, &kv.value)?;
             keys += 1;
-            neighbours += usize::from(prefix.check(&kv.key).is_err());
         } else {
             leased += 1;
         }
@@ -64,7 +59,6 @@ pub async fn export(
     Ok(Exported {
         keys,
         leased,
-        neighbours,
         revision: scanner.revision(),
     })
 }

@@ -9,10 +9,12 @@ mod application;
 mod checks;
 mod error;
 pub mod file;
+mod listening;
 mod registrar;
 pub mod values;
 
 pub use application::supervise;
 pub use checks::{HealthCheck, Timing, combine};
 pub use error::Error;
+pub use listening::{WITHOUT_TCP, until_listening};
 pub use registrar::Registrar;

@@ -5,36 +5,37 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use keystead_client::host_name::BadName;
-use keystead_client::{BadAddress, Location};
+use keystead_client::{BadAddress, Endpoint};
 use serde_json::Value;
 
-/// Why callers probably cannot reach an address.
-#[derive(Debug, PartialEq, Eq)]
-pub struct AddressProblem {
-    /// What follows the address in a sentence.
-    pub why: &'static str,
-    /// No caller can use it. Other addresses may have a meaning that only the callers know.
-    pub is_certain: bool,
-}
+/// Parses an address that callers can reach. People often give the one on which the program
+/// listens, or build one from a variable that is not set. The error quotes no password.
+pub fn address(text: &str) -> Result<String, String> {
+    let endpoint = Endpoint::new(text);
+    let shown = endpoint.redacted_address();
+    if shown != text {
+        return Err(format!(
+            "the address {shown:?} has a password, which every reader of the registry would get; \
+             omit it, and store it under a key that only the callers may read"
+        ));
+    }
+    word(text).map_err(|why| format!("the address {text:?} is invalid: {why}"))?;
 
-/// Checks that callers can reach an address. People often give the one on which the program
-/// listens, or build one from a variable that is not set.
-pub fn validate_address(address: &str) -> Result<(), AddressProblem> {
-    let Err(bad) = address.parse::<Location>() else {
-        return Ok(());
-    };
-    let why = match bad {
-        BadAddress::UnixSocket => return Ok(()),
+    let why = match endpoint.location() {
+        Ok(_) | Err(BadAddress::UnixSocket) => return Ok(endpoint.address),
         // Callers may know how to look up an international name.
-        BadAddress::Name(BadName::Character(letter)) if letter.is_alphanumeric() => return Ok(()),
-        BadAddress::Port | BadAddress::Suffix => "has no port from 1 to 65535 after its colon",
-        _ if bad == BadAddress::NoHost || address.parse::<u16>().is_ok() => {
+        Err(BadAddress::Name(BadName::Character(letter))) if letter.is_alphanumeric() => {
+            return Ok(endpoint.address);
+        }
+        Err(BadAddress::Port | BadAddress::Suffix) => "has no port from 1 to 65535 after its colon",
+        Err(bad) if bad == BadAddress::NoHost || text.parse::<u16>().is_ok() => {
             "specifies no host, so callers on other hosts cannot reach it"
         }
-        _ => "has a host that is neither a name nor an IP address",
+        Err(_) => "has a host that is neither a name nor an IP address",
     };
-    let is_certain = bad == BadAddress::Port;
-    Err(AddressProblem { why, is_certain })
+    Err(format!(
+        "the address {text:?} {why}; write it like 10.0.0.1:8080, a URL, or unix:PATH"
+    ))
 }
 
 /// Parses the name of a service.
@@ -52,14 +53,14 @@ pub fn host(text: &str) -> Result<String, &'static str> {
         Err(_) => word(text)?,
     };
     let has_port = host.contains(':') && !host.ends_with(']');
-    match has_port || host.contains('/') || validate_address(&format!("{host}:1")).is_err() {
+    match has_port || host.contains('/') || address(&format!("{host}:1")).is_err() {
         true => Err("expected a name or an IP address that callers can reach, without a port"),
         false => Ok(host),
     }
 }
 
 /// Parses one word. An unset variable gives an empty word, and `$(hostname -I)` one with spaces.
-pub fn word(text: &str) -> Result<String, &'static str> {
+fn word(text: &str) -> Result<String, &'static str> {
     if text.is_empty() {
         Err("it is empty")
     } else if text.contains(|letter: char| letter.is_whitespace() || letter.is_control()) {
@@ -139,19 +140,20 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_callers_cannot_use_is_noticed() {
+    fn an_address_that_callers_cannot_use_or_should_not_see_is_refused() {
         let good = "10.0.0.1:80 10.0.0.1 [fd00::1]:80 fd00::1 web_1.example.com.:80 unix:///run/a.sock \
-                    münchen.example:80 https://web/a:b postgres://app:secret@db:5432/shop";
-        let doubtful = "0.0.0.0 0.0.0.0:80 http://0.0.0.0:80 [::]:80 :80 8080 10.0.0.256:80 10.0.0:80 $IP:80 \
-                        web:http queue:123456 web..example:80 -web:80";
-        let useless =
-            "10.0.0.1: web: : 10.0.0.1:99999 10.0.0.1:0 10.0.0.1:$PORT http://10.0.0.1:/a";
-        for (addresses, expected) in [(good, None), (doubtful, Some(false)), (useless, Some(true))]
-        {
-            for address in addresses.split(' ') {
-                let found = validate_address(address).err().map(|it| it.is_certain);
-                assert_eq!(found, expected, "{address}");
-            }
+                    münchen.example:80 https://web/a:b postgres://app@db:5432/shop";
+        for text in good.split(' ') {
+            assert_eq!(address(text).as_deref(), Ok(text));
+        }
+        let bad = "0.0.0.0 0.0.0.0:80 http://0.0.0.0:80 [::]:80 :80 8080 10.0.0.256:80 10.0.0:80 $IP:80 \
+                   web:http queue:123456 web..example:80 -web:80 10.0.0.1: web: : 10.0.0.1:99999 10.0.0.1:0 \
+                   10.0.0.1:$PORT http://10.0.0.1:/a postgres://app:secret@db:5432/shop app:secret@db:3306";
+        for text in bad.split(' ') {
+            assert!(
+                address(text).is_err_and(|it| !it.contains("secret")),
+                "{text}"
+            );
         }
     }
 }

@@ -17,6 +17,7 @@ use keystead_setup::{
 use keystead_status::{Role, Status, split_brain};
 use serde_json::json;
 
+use crate::arguments::require_directory;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::init::{ValidityOption, quoted, start_commands, validity};
 use crate::context::{Context, bytes};
@@ -50,6 +51,9 @@ pub enum Cert {
         /// Grant read access to the keys with this prefix. May be repeated
         #[arg(long, value_name = "PREFIX")]
         read_prefix: Vec<OsString>,
+        /// Allow a prefix that is empty or has no trailing slash: `app` also matches `app2/db`
+        #[arg(long)]
+        raw_prefix: bool,
         /// Grant this role. May be repeated
         #[arg(long, value_name = "ROLE")]
         role: Vec<String>,
@@ -196,10 +200,14 @@ impl Cert {
                 name,
                 prefix,
                 read_prefix,
+                raw_prefix,
                 role,
                 gateway,
                 validity,
             } => {
+                for prefix in prefix.iter().chain(&read_prefix) {
+                    require_directory(prefix, raw_prefix)?;
+                }
                 // Of two permissions for one prefix, the later one stays.
                 let readable = permissions(Access::Read, read_prefix);
                 let user = NewUser {

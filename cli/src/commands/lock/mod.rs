@@ -7,7 +7,7 @@ mod release;
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -15,6 +15,7 @@ use keystead_client::bytes::Bytes;
 use keystead_client::{Client, KeyRange, Lock as ClientLock, LockGuard, Range};
 use keystead_supervisor::{StopSignals, StopTiming, run_while_held};
 
+use crate::arguments::{refuse_empty, refuse_missing_program, refuse_surplus};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::response::Response;
@@ -64,8 +65,13 @@ pub struct Lock {
 impl Lock {
     pub async fn run(self, context: Context) -> Result<()> {
         if self.list {
+            refuse_surplus(&self.args, 1)?;
             let prefix = self.args.first().map(|prefix| bytes(prefix));
             return list(&context, prefix.unwrap_or_default()).await;
+        }
+        if let Some((name, program)) = self.args.split_first() {
+            refuse_empty(name, "the name of a lock")?;
+            refuse_missing_program(program, "to hold the lock until the command is stopped")?;
         }
         if self.release {
             let [name] = &self.args[..] else {
@@ -198,8 +204,7 @@ async fn run(
     command
         .args(&program[1..])
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(guard.key()))
-        .env("ETCD_LOCK_REV", guard.fencing_token().to_string())
-        .stdin(Stdio::null());
+        .env("ETCD_LOCK_REV", guard.fencing_token().to_string());
     let result = run_while_held(command, &**guard, timing, signals, notice).await?;
     let status = result.status.map_err(|loss| {
         let message = format!("the lock was lost, so the command was stopped: {loss}");

@@ -10,8 +10,10 @@ use std::time::Duration;
 use clap::Args;
 use keystead_client::bytes::Bytes;
 use keystead_client::{Client, ConnectOptions};
+use keystead_config::Defaults;
 use tokio::time::sleep;
 
+use crate::arguments::require_directory;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{self, Context, bytes};
 use crate::output::Printer;
@@ -54,6 +56,9 @@ pub struct MakeMirror {
     /// Remove the prefix
     #[arg(long)]
     no_dest_prefix: bool,
+    /// Allow prefixes without a trailing slash: `app` also matches `app2/db`
+    #[arg(long)]
+    raw_prefix: bool,
     /// File with the CA certificates to trust at the destination, in PEM format
     #[arg(long, value_name = "FILE")]
     dest_cacert: Option<String>,
@@ -87,6 +92,11 @@ impl MakeMirror {
             let message =
                 "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one";
             return Err(CommandError::arguments(message));
+        }
+        for prefix in [&self.prefix, &self.dest_prefix] {
+            if context.defaults == Defaults::Keystead && !prefix.is_empty() {
+                require_directory(prefix, self.raw_prefix)?;
+            }
         }
         let client = self.connect(destination, &context).await?;
         let mirror = Mirror {

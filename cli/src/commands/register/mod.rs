@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_client::{Endpoint, Register};
-use keystead_register::{Error, Registrar, file, supervise, values};
+use keystead_register::{Error, Registrar, WITHOUT_TCP, file, supervise, until_listening, values};
 use keystead_supervisor::{
     CANNOT_START, Role, StopSignals, Supervisor, check_installed, is_ignored, shell_code,
 };
@@ -22,6 +22,7 @@ use tracing::Level;
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::prelude::*;
 
+use crate::arguments::refuse_missing_program;
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::error_output::ErrorOutput;
@@ -35,7 +36,7 @@ const DEFAULT_DRAIN: Duration = Duration::from_secs(5);
 /// Keeps an address in the service registry while an application runs and is healthy
 #[derive(Args)]
 #[command(after_help = "\
-SIGTERM and Ctrl-C deregister the address, wait for --drain, and then stop the application. `register` exits with the application's exit code. Without an application, it runs until it is stopped. With --file, it reloads the file when it changes, or immediately on SIGHUP.
+Without a health check, the address of an application is registered when it first accepts a TCP connection. SIGTERM and Ctrl-C deregister the address, wait for --drain, and then stop the application. `register` exits with the application's exit code. Without an application, it runs until it is stopped. With --file, it reloads the file when it changes, or immediately on SIGHUP.
 
 Example: keystead register services/api 10.0.0.1:8080 --check http://127.0.0.1:8080/health -- ./api --port 8080")]
 pub struct RegisterCommand {
@@ -43,7 +44,7 @@ pub struct RegisterCommand {
     #[arg(value_parser = values::service, required_unless_present = "file")]
     service: Option<String>,
     /// The address at which callers reach it, such as 10.0.0.1:8080
-    #[arg(value_parser = address, required_unless_present = "file")]
+    #[arg(required_unless_present = "file")]
     address: Option<String>,
     /// Extra positional arguments, which indicate a missing `--`
     #[arg(hide = true)]
@@ -77,6 +78,9 @@ pub struct RegisterCommand {
     validate: bool,
     #[command(flatten)]
     check: CheckOptions,
+    /// Register the address as soon as the application starts, without waiting for a TCP connection
+    #[arg(long, conflicts_with_all = ["checks", "file"])]
+    no_check: bool,
 }
 
 impl RegisterCommand {
@@ -86,6 +90,7 @@ impl RegisterCommand {
                 "register takes a service and one address; if {word:?} is a program, put `--` before it"
             )));
         }
+        refuse_missing_program(&self.program, "to register a server that runs already")?;
         show_client_errors();
         let (service, address) = match (self.file, self.service.zip(self.address)) {
             (Some(path), _) if self.validate => {
@@ -97,16 +102,19 @@ impl RegisterCommand {
             }
             (None, instance) => instance.expect("clap requires both without --file"),
         };
-        let check = self.check.into_check()?;
-        if let Err(bad) = values::validate_address(&address) {
-            notice(&format!("warning: {address} {}", bad.why));
-        }
         let endpoint = Endpoint {
-            address,
+            address: values::address(&address).map_err(CommandError::arguments)?,
             metadata: self.metadata.unwrap_or_default(),
         };
         let endpoint = endpoint.with_tags(self.tags);
         let endpoint = endpoint.map_err(|error| CommandError::arguments(error.message))?;
+        let check = match self.check.into_check()? {
+            None if !self.program.is_empty() && !self.no_check => {
+                let no_port = format!("{} has no TCP port; {WITHOUT_TCP}", endpoint.address);
+                Some(until_listening(&endpoint).ok_or_else(|| CommandError::arguments(no_port))?)
+            }
+            check => check,
+        };
         let register = Register {
             ttl: self.ttl,
             ..Register::new(service, endpoint)
@@ -151,8 +159,8 @@ async fn validate(context: &Context, path: PathBuf, host: Option<String>) -> Res
     context.printer.text_or_json(&line, &json)
 }
 
-/// Shows the client's warnings that carry an error, such as a refused write. The others repeat a
-/// change of the state.
+/// Shows the client's warnings that carry an error, such as a refused write or the output of a
+/// failed check. The others repeat a change of the state.
 fn show_client_errors() {
     let has_error =
         filter_fn(|event| *event.level() <= Level::WARN && event.fields().field("error").is_some());
@@ -174,13 +182,6 @@ fn start(name: &OsStr, arguments: &[OsString]) -> Result<Supervisor> {
     }
     let started = Supervisor::start(command, Role::Server, notice);
     started.map_err(|error| CommandError::from(error).exit(Exit::Program(CANNOT_START)))
-}
-
-fn address(text: &str) -> Result<String, String> {
-    match values::validate_address(text) {
-        Err(bad) if bad.is_certain => Err(format!("it {}", bad.why)),
-        _ => Ok(values::word(text)?),
-    }
 }
 
 fn metadata(text: &str) -> Result<Value, String> {

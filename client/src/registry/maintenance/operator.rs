@@ -96,6 +96,16 @@ impl Client {
         client.take_out_all(&mark).await.map_err(Error::after_write)
     }
 
+    /// Whether a target is in maintenance, or has a registered endpoint. Otherwise its name may be
+    /// misspelled.
+    #[doc(hidden)]
+    pub async fn knows_maintenance_target(&self, target: &MaintenanceTarget) -> Result<bool> {
+        let (client, target) = (self.for_bulk_call(), target.canonical()?);
+        let found = client.read_around(&target).await?;
+        let is_registered = |it: &Found| target.covers(&it.entry) && it.mark().is_none();
+        Ok(found.iter().any(is_registered) || client.get(target.key()).await?.is_some())
+    }
+
     /// Takes the registrations that a stored mark covers out of rotation.
     async fn take_out_all(&self, mark: &MaintenanceMark) -> Result<MaintenanceStarted> {
         let (mut covered, mut unaware) = (BTreeMap::new(), BTreeMap::new());

@@ -274,13 +274,8 @@ fn name<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     parsed(from, values::service)
 }
 
-/// A warning would get lost in a service's log, so a doubtful address is an error too.
 fn address<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    parsed(from, |text| match values::validate_address(text) {
-        Err(bad) if !text.is_empty() => Err(format!("{text} {}", bad.why)),
-        _ => values::word(text).map_err(str::to_owned),
-    })
-    .map(Some)
+    parsed(from, values::address).map(Some)
 }
 
 fn port<'de, D: Deserializer<'de>>(from: D) -> Result<Option<NonZeroU16>, D::Error> {
