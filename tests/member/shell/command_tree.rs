@@ -1,7 +1,6 @@
 //! Every command honours `-w json` or refuses it, and none lets stored text act on a terminal. A
 //! command that is missing from the table fails the test.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::process::Stdio;
 
@@ -11,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::running::{Running, next_line};
-use super::{command, connect, finish};
+use super::{command, command_names, connect, finish};
 use Prints::*;
 
 /// Sets the title of the window, and then begins a sequence with the single character CSI.
@@ -42,8 +41,8 @@ enum Prints {
 #[rustfmt::skip]
 const COMMANDS: &[(Prints, &str)] = &[
     (EtcdctlJson, "put k@ v@"), (EtcdctlJson, "get k --prefix"), (EtcdctlJson, "txn"), (JsonStream, "watch k --prefix --rev 1"),
-    (Json, "history k --prefix"), (Json, "history --enable"), (Json, "export k"), (Json, "import keys.json"), (Json, "undo 2 --dry-run"),
-    (Refusal, "template template"), (Nothing, "template template rendered --once"), (EtcdctlJson, "del i --prefix --prev-kv"),
+    (Json, "history k --prefix"), (Json, "history --enable"), (Json, "export k --raw-prefix"), (Json, "import keys.json"), (Json, "undo 2 --dry-run"),
+    (Refusal, "template template"), (Nothing, "template template rendered --once"), (EtcdctlJson, "del i --prefix --raw-prefix --prev-kv"),
     (EtcdctlJson, "lease grant 60"), (EtcdctlJson, "lease list"), (EtcdctlJson, "lease timetolive LEASE --keys"),
     (EtcdctlJson, "lease keep-alive LEASE --once"), (JsonStream, "lock free"), (JsonStream, "elect election @"),
     (Json, "lock --list"), (Json, "lock --release l@ --grace 1s"), (Failure, "once --every 1h quiet -- true"), (Json, "once --list"),
@@ -179,22 +178,13 @@ fn acts_on_a_terminal(text: &str) -> bool {
 
 #[tokio::test]
 async fn the_table_has_every_command() {
-    let pages = tempfile::tempdir().expect("a directory");
-    finish(Command::new(keystead()).arg("manual").arg(pages.path())).await;
-    let names = fs::read_dir(&pages).expect("it exists").filter_map(|page| {
-        let name = page.ok()?.file_name().into_string().ok()?;
-        Some(format!(
-            "{}-",
-            name.strip_prefix("keystead-")?.strip_suffix(".1")?
-        ))
-    });
-    let mut missing = BTreeSet::from_iter(names);
-    // It has flags of its own, without `-w`.
-    assert!(missing.remove("serve-"));
+    let missing = command_names().await;
     let is_listed = |name| {
-        COMMANDS
-            .iter()
-            .any(|(_, line)| format!("{line} ").replace(' ', "-").starts_with(name))
+        COMMANDS.iter().any(|(_, line)| {
+            format!("{line} ")
+                .replace(' ', "-")
+                .starts_with(&format!("{name}-"))
+        })
     };
     assert_eq!(
         Vec::from_iter(missing.iter().filter(|name| !is_listed(name.as_str()))),

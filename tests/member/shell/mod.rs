@@ -14,11 +14,14 @@ mod registry;
 mod rotation;
 mod running;
 mod services_file;
+mod slips;
 mod status;
+mod strictness;
 mod supervisor;
 mod token;
 mod xds;
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Output;
@@ -82,6 +85,26 @@ fn connect(server: &Server) -> Client {
 
 fn line(code: i32, output: &str, errors: &str) -> (i32, String, String) {
     (code, output.to_owned(), errors.to_owned())
+}
+
+/// The names of all commands and groups with a man page, such as `lease-grant`. `serve` is left out,
+/// because its flags follow the rules of the member's configuration.
+async fn command_names() -> BTreeSet<String> {
+    let pages = tempfile::tempdir().expect("a directory");
+    finish(Command::new(keystead()).arg("manual").arg(pages.path())).await;
+    let names = std::fs::read_dir(&pages)
+        .expect("it exists")
+        .filter_map(|page| {
+            let name = page.ok()?.file_name().into_string().ok()?;
+            Some(
+                name.strip_prefix("keystead-")?
+                    .strip_suffix(".1")?
+                    .to_owned(),
+            )
+        });
+    let mut names = BTreeSet::from_iter(names);
+    assert!(names.remove("serve"));
+    names
 }
 
 /// Waits until a program has created a file.
