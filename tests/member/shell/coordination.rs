@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use keystead_client::serde_json;
-use keystead_tests::{Server, eventually};
+use keystead_tests::{Server, eventually, keystead};
 use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::running::Running;
-use super::{command, connect, created, line, on_each, run, told};
+use super::{command, connect, created, finish, line, on_each, run, told};
 
 #[tokio::test]
 async fn a_held_lock_ends_the_command_with_75_for_those_who_do_not_wait() {
@@ -211,6 +211,17 @@ async fn a_failed_or_overdue_tick_is_listed_whatever_ran_last() {
         );
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_run_whose_success_cannot_be_recorded_fails() {
+    let server = Server::keystead().await;
+    assert_eq!(run(&server, "user add root --no-password").await.0, 0);
+    // The program takes the command's permission away.
+    let mut once = command(&server, "once --every 1h --ttl 600 x --".split(' '));
+    once.arg(keystead()).args(["auth", "enable"]);
+    let (code, _, errors) = finish(&mut once).await;
+    assert!(code == 1 && errors.contains("not recorded"), "{errors}");
 }
 
 #[tokio::test]
