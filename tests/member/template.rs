@@ -183,7 +183,7 @@ async fn a_change_waits_for_the_time_to_settle_and_sighup_reads_the_template_aga
         Vec::from_iter(utf_16.flat_map(u16::to_le_bytes)),
     );
     command.signal(Signal::HUP);
-    directory.shows("reloaded", "none\né 2\n").await;
+    directory.shows("reloaded", "none\né 2\r\n").await;
 }
 
 #[tokio::test]
@@ -247,6 +247,26 @@ async fn a_text_that_the_check_refuses_never_replaces_the_file() {
     assert_eq!(fs::read_dir(&directory.0).expect("it exists").count(), 3);
     let without_file = directory.follow(server, &["--check-command=nginx -t"]);
     without_file.logs("whose path is $1").await;
+}
+
+#[tokio::test]
+async fn a_value_that_cannot_be_rendered_keeps_the_last_good_file() {
+    let server = &Server::keystead().await;
+    let client = &client(server);
+    let directory = Directory::with("{{ key('title') }} {{ key('wipe', default='no') | bool }}\n");
+    put(client, "title", "Shop").await;
+    let command = directory.follow(server, &[]);
+    directory.shows("reloaded", "Shop false\n").await;
+    put(client, "wipe", "disabled").await;
+    command.logs("template:1: the text is not a boolean").await;
+    put(client, "title", "Shop\ndebug: true").await;
+    command.logs("template:1: the value has a line break").await;
+    assert_eq!(directory.read("file"), "Shop false\n");
+
+    put(client, "wipe", "off").await;
+    put(client, "title", "Store").await;
+    let reloaded = "Shop false\nStore false\n";
+    directory.shows("reloaded", reloaded).await;
 }
 
 #[tokio::test]

@@ -46,7 +46,8 @@ pub struct TemplateCommand {
     /// Render when nothing has changed for this long, or at the latest after four times as long
     #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "250ms")]
     settle: Duration,
-    /// The file's permissions, such as 640 [default: its current permissions]
+    /// The file's permissions, such as 640 [default: its current permissions, or 600 for a new
+    /// file]
     #[arg(long, value_name = "OCTAL", value_parser = mode, requires = "file")]
     mode: Option<u32>,
     /// Timeout after which a check or reload command is killed
@@ -113,7 +114,7 @@ fn load(path: &Path) -> Result<Template> {
         return Err(refuse(&format!("a template may have at most {limit} MiB")));
     }
     let text = text_file::decode(&bytes).ok_or_else(|| refuse("it is neither UTF-8 nor UTF-16"))?;
-    Ok(Template::new(&name, &text)?.with_warnings(terminal::notice))
+    Ok(Template::new(&name, &text)?)
 }
 
 /// Returns at a signal that asks the command to stop.

@@ -12,8 +12,6 @@ use keystead_atomic_file::{Draft, PRIVATE, Staged};
 
 use crate::access;
 
-/// The permissions of a new file, before the umask.
-const NEW_MODE: u32 = 0o644;
 const PERMISSION_BITS: u32 = 0o7777;
 /// Linux follows as many.
 const MAX_LINKS: usize = 40;
@@ -53,8 +51,9 @@ impl Destination {
         if old.is_some() && mode == old_mode && fs::read(&self.path)? == text.as_bytes() {
             return Ok(None);
         }
-        // A secret is not readable for others before the file has its owner.
-        let new = Draft::new(&self.path, mode.map_or(NEW_MODE, |_| PRIVATE))?;
+        // The text may have secrets. So a new file stays private, and a replacement is private until
+        // it has its owner.
+        let new = Draft::new(&self.path, PRIVATE)?;
         new.file().write_all(text.as_bytes())?;
         if let Some(old) = &old {
             access::copy(&self.path, old, new.file())?;
@@ -130,6 +129,15 @@ mod tests {
         assert!(write(&destination, "new", Some(0o600), true)? && mode()? == 0o600);
         destination.reloaded()?;
         assert_eq!(fs::read_dir(&dir)?.count(), 2);
+        Ok(())
+    }
+
+    #[test]
+    fn a_new_file_is_private() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let file = dir.path().join("file");
+        write(&Destination::at(&file)?, "secret", None, false)?;
+        assert_eq!(fs::metadata(file)?.mode() & PERMISSION_BITS, 0o600);
         Ok(())
     }
 

@@ -37,7 +37,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 pub struct Output {
     /// The file. Its directory must exist.
     pub path: PathBuf,
-    /// Its permissions. Without them it keeps those that it has.
+    /// Its permissions. Without them it keeps those that it has, and a new file is private.
     pub mode: Option<u32>,
     /// The command that must accept each new text. Its last argument is the path of a temporary
     /// file with that text.

@@ -8,7 +8,7 @@ use minijinja::value::Kwargs;
 use minijinja::{Environment, Error, State, Value};
 
 use super::endpoints::{by_service, describe};
-use super::{BYTES_PER_FUEL, RangeReader, json, mistake, not_ready};
+use super::{BYTES_PER_FUEL, RangeReader, json, key_map, mistake, not_ready};
 
 pub(super) fn add(environment: &mut Environment, source: &RangeReader) {
     let from = source.clone();
@@ -91,12 +91,24 @@ fn key(state: &State, source: &RangeReader, name: &str, options: &Kwargs) -> Res
 /// The values below a prefix, by the rest of their keys.
 fn keys(state: &State, source: &RangeReader, prefix: &str) -> Result<Value, Error> {
     let kvs = read(state, source, KeyRange::prefix(prefix.to_owned()))?;
-    let pairs = kvs.iter().map(|kv| {
+    if let Some(kv) = kvs.iter().find(|kv| is_neighbour(prefix, &kv.key)) {
+        let (key, directory) = (String::from_utf8_lossy(&kv.key), format!("{prefix}/"));
+        return Err(mistake(format!(
+            "the prefix {prefix:?} also matches {key:?}; write keys({directory:?})"
+        )));
+    }
+    Ok(key_map::of(kvs.iter().map(|kv| {
         let rest = String::from_utf8_lossy(&kv.key[prefix.len()..]).into_owned();
         // A value that is not text fails only the templates that use it.
         (rest, value_of(kv).unwrap_or_else(Value::from))
-    });
-    Ok(Value::from_pairs(pairs))
+    })))
+}
+
+/// Whether the prefix ends inside a name of the key, as `app` does in `app2/db`. The items of the
+/// list `app` belong to it.
+fn is_neighbour(prefix: &str, key: &[u8]) -> bool {
+    prefix.ends_with(|it: char| !it.is_ascii_punctuation())
+        && !matches!(key.get(prefix.len()), None | Some(b'/' | b'['))
 }
 
 fn variable(name: &str, options: Kwargs) -> Result<Value, Error> {

@@ -6,13 +6,15 @@ mod conversions;
 mod endpoints;
 mod functions;
 mod json;
+mod key_map;
+mod line_breaks;
 mod nesting;
 mod operators;
 mod quoting;
+mod tag_lines;
 #[cfg(test)]
 mod tests;
 mod text;
-mod warnings;
 
 use std::error::Error as _;
 use std::panic::resume_unwind;
@@ -24,7 +26,6 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, ErrorKind};
 
 use crate::error::Error;
-use warnings::Warnings;
 
 /// The data that one rendering may create, including what it has dropped again.
 const MAX_MEMORY_BYTES: u64 = 256 << 20;
@@ -46,7 +47,6 @@ pub(crate) type RangeReader = Arc<dyn Fn(KeyRange) -> Option<Arc<[KeyValue]>> + 
 pub struct Template {
     name: Arc<str>,
     text: Arc<str>,
-    warnings: Arc<Warnings>,
 }
 
 /// The cause of an error that a later change of the keys can end.
@@ -55,16 +55,14 @@ pub struct Template {
 struct NotReady(String);
 
 impl Template {
-    /// Checks a template. Errors call it `name`. Its lines end with a line feed, however they were
-    /// saved.
+    /// Checks a template. Errors call it `name`.
     ///
     /// # Errors
     /// [`Error::Template`].
     pub fn new(name: &str, text: &str) -> Result<Template, Error> {
         let mut template = Template {
             name: name.into(),
-            text: text.replace("\r\n", "\n").into(),
-            warnings: Warnings::new(name.into(), |line| tracing::warn!("{line}")),
+            text: text.into(),
         };
         let environment = environment();
         if let Some((line, reason)) = nesting::excess(&environment, &template.text) {
@@ -73,18 +71,11 @@ impl Template {
         }
         let prepared = template.with_large_stack(|| {
             environment.template_from_named_str(name, &template.text)?;
-            let marked = warnings::prepare(&environment, &template.text)?;
-            operators::prepare(&environment, &marked)
+            let trimmed = tag_lines::prepare(&environment, &template.text)?;
+            operators::prepare(&environment, &trimmed)
         })?;
         template.text = prepared.into();
         Ok(template)
-    }
-
-    /// Passes warnings about doubtful conversions to `notify` instead of the log.
-    #[must_use]
-    pub fn with_warnings(mut self, notify: fn(&str)) -> Template {
-        self.warnings = Warnings::new(self.name.clone(), notify);
-        self
     }
 
     /// Renders the template. This thread waits for that, and `source` may block.
@@ -92,8 +83,6 @@ impl Template {
         self.with_large_stack(|| {
             let mut environment = environment();
             functions::add(&mut environment, source);
-            conversions::add(&mut environment, &self.warnings);
-            warnings::add(&mut environment, self.warnings.clone());
             operators::render(&environment, &self.name, &self.text)
         })
     }
@@ -153,13 +142,9 @@ fn has_go_syntax(line: &str) -> bool {
     })
 }
 
-/// A line with only a tag leaves nothing behind.
 fn environment() -> Environment<'static> {
     let mut syntax = SyntaxConfig::builder();
-    syntax
-        .trim_blocks(true)
-        .lstrip_blocks(true)
-        .keep_trailing_newline(true);
+    syntax.keep_trailing_newline(true);
     let mut environment = Environment::new();
     environment.set_syntax(syntax.build().expect("the delimiters are the usual ones"));
     environment.set_auto_escape_callback(|_| AutoEscape::None);
@@ -167,6 +152,7 @@ fn environment() -> Environment<'static> {
     // With this, errors name the value that is undefined.
     environment.set_debug(true);
     text::add(&mut environment);
+    conversions::add(&mut environment);
     nesting::add(&mut environment);
     operators::add(&mut environment);
     quoting::add(&mut environment);

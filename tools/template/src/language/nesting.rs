@@ -5,6 +5,7 @@ use minijinja::machinery::{self, Token};
 use minijinja::value::{Kwargs, Rest, ValueKind};
 use minijinja::{Environment, Error, State, Value, filters, functions};
 
+use super::line_breaks::intended;
 use super::text::{MAX_DEPTH, check_data};
 use super::{BYTES_PER_FUEL, mistake};
 
@@ -59,7 +60,8 @@ pub(super) fn excess(environment: &Environment, source: &str) -> Option<(usize, 
 pub(super) fn add(environment: &mut Environment) {
     environment.add_filter("tojson", tojson);
     environment.add_filter("pprint", |state: &State, value: Value| {
-        charge(state, &value, DEBUG_WIDTH, 0).map(|()| filters::pprint(&value))
+        charge(state, &value, DEBUG_WIDTH, 0)?;
+        Ok::<_, Error>(intended(filters::pprint(&value).into()))
     });
     environment.add_function("debug", debug);
 }
@@ -79,7 +81,7 @@ fn tojson(
 }
 
 /// Without arguments, it prints all variables.
-fn debug(state: &State, values: Rest<Value>) -> Result<String, Error> {
+fn debug(state: &State, values: Rest<Value>) -> Result<Value, Error> {
     let names = state
         .known_variables()
         .into_iter()
@@ -90,7 +92,7 @@ fn debug(state: &State, values: Rest<Value>) -> Result<String, Error> {
     {
         charge(state, &value, DEBUG_WIDTH, 0)?;
     }
-    Ok(functions::debug(state, values))
+    Ok(intended(functions::debug(state, values).into()))
 }
 
 /// Charges for printing each part of a value on its own line, with `width` spaces for each level.

@@ -4,8 +4,9 @@
 
 use minijinja::{Environment, Error, ErrorKind, State, Value};
 
+use super::line_breaks::intended;
 use super::mistake;
-use super::text::{charge_for_quoting, check_data};
+use super::text::{self, charge_for_quoting, check_data};
 
 type Filter = fn(&mut State, &Value) -> Result<String, Error>;
 
@@ -18,7 +19,9 @@ const FILTERS: [(&str, Filter); 4] = [
 
 pub(super) fn add(environment: &mut Environment) {
     for (name, filter) in FILTERS {
-        environment.add_filter(name, filter);
+        environment.add_filter(name, move |state: &mut State, value: &Value| {
+            filter(state, value).map(|quoted| intended(quoted.into()))
+        });
     }
     environment.add_test("quotable", is_quotable);
 }
@@ -81,7 +84,7 @@ fn without(
     if value.is_undefined() {
         return Err(ErrorKind::UndefinedError.into());
     }
-    let text = state.format(value.clone())?;
+    let text = text::of(state, value.clone())?;
     charge_for_quoting(state, &text)?;
     match forbidden.iter().find(|&&it| text.contains(it)) {
         Some(letter) => Err(mistake(format!(

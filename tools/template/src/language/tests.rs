@@ -4,12 +4,20 @@ use super::*;
 
 #[rustfmt::skip]
 const KEYS: &[(&str, &[u8])] = &[
+    ("app/db", b"mine"),
+    ("app2/db", b"other"),
     ("binary/bad", b"\xff"),
     ("binary/good", b"text"),
     ("config/color", b"red"),
     ("config/json", b"\xef\xbb\xbf{\"on\": true, \"none\": null}"),
     ("huge/json", br#"{"id": 123456789012345678901234567890, "fits": 18446744073709551615}"#),
+    ("list/a[0]/b[10]", b"2"),
+    ("list/a[0]/b[9]", b"1"),
+    ("list/a[10]", b"4"),
+    ("list/a[2]", b"3"),
+    ("list/b", b"5"),
     ("odd/dollar", b"$HOME"),
+    ("odd/lines", b"a\nb"),
     ("odd/text", "a \"b\" 'c' \\ {{{ d }};\n\u{85}é".as_bytes()),
     ("services/api/b:80", br#"{"Addr":"b:80","Metadata":{"weight":3,"zone":"z","tags":["v2"]}}"#),
     ("services/api/a", br#"{"Addr":"http://[fd00::1]/a","Metadata":{"color":"old"}}"#),
@@ -56,14 +64,19 @@ fn templates_see_services_and_keys() {
         ("{{ keys('config/') | list | join(' ') }} {{ keys('binary/').good }}", "color json text"),
         ("{% set a, b = 1, [2] %}{{ a + 2 }} {{ (b + b) | join }}", "3 22"),
         ("{{ ['false', 'False\n', 'no', 'OFF', '0', '', 0, none, []] | map('bool') | unique | join }}", "false"),
-        ("{{ ['true', 'yes', 'on', '1', 'other', 2, [0]] | map('bool') | unique | join }}", "true"),
+        ("{{ ['true', 'yes', 'on', '1', 2, [0]] | map('bool') | unique | join }}", "true"),
         ("{{ '12\n' | int }} {{ ' 1.5\n' | float }}", "12 1.5"),
         ("{{ '5' | int > 10 }}", "false"),
         ("{{ key('config/color') | b64encode }} {{ 'w6\nk=\n' | b64decode }}", "cmVk é"),
         ("{{ ' a,b '.strip().split(',')[1].upper() }} {{ key('config/color').startswith('r') }}", "B true"),
-        ("{% for k, v in keys('odd/d').items() %}{{ k }}={{ v }}{% endfor %} {{ keys('config/').get('none', 1) }}", "ollar=$HOME 1"),
+        ("{% for k, v in keys('app/').items() %}{{ k }}={{ v }}{% endfor %} {{ keys('config/').get('none', 1) }}", "db=mine 1"),
+        ("{% for k, v in keys('list/') | items %}{{ v }}{% endfor %} {{ keys('list/')['a[10]'] }}", "12345 4"),
+        ("{{ keys('list/a').values() | join }} {{ keys('list/a[').values() | join }} {{ keys('list/') | length }}", "1234 1234 5"),
+        ("{{ keys('app/') }} {{ keys('app/') | yaml }} {{ keys('app/') == {'db': 'mine'} }}", "{'db': 'mine'} {\"db\":\"mine\"} true"),
+        ("{{ '3.0' | int }} {{ '3.7' | float | int }} {{ none | int(5) }} {{ none | float(default=1.5) }}", "3 3 5 1.5"),
+        ("{% if key('config/color') and not typo %}{{ key('none', default='0') or 'other' }}{% endif %}", "0"),
+        ("{% set debug = false %}{% if debug %}on{% else %}off{% endif %}", "off"),
         ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE', default=1) }}", "1"),
-        ("a\r\n  {% if true %}\r\n<b>\r\n  {% endif %}\r\n", "a\n<b>\n"),
     ];
     for (text, expected) in table {
         let rendered = render(text).map_err(|it| it.to_string());
@@ -121,9 +134,23 @@ fn an_error_names_its_line_and_says_whether_to_wait() {
         ("{{ key('odd/dollar') | nginx }}", false, "'$', which cannot be quoted for nginx"),
         ("{{ 1 is quotable('ngnix') }}", false, "no filter quotes for \"ngnix\""),
         ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE') }}", false, "is not set"),
+        ("{{ keys('app') }}", false, "also matches \"app2/db\"; write keys(\"app/\")"),
+        ("{{ 'disabled' | bool }}", false, "not a boolean"),
+        ("{{ ['nope'] | map('bool') | first }}", false, "not a boolean"),
+        ("{{ '3.7' | int }}", false, "not a whole number"),
+        ("{{ 'nan' | int(default=1) }}", false, "not a whole number"),
+        ("{{ none | int }}", false, "`default=`"),
+        ("{{ key('none', default=none) | float }}", false, "`default=`"),
+        ("{% if debug %}on{% endif %}", false, "is a function"),
+        ("{{ debug | bool }}", false, "is a function"),
+        ("{{ key }}", false, "is a function"),
+        ("{% if key('none', default='false') %}on{% endif %}", false, "`| bool`"),
+        ("{{ 'on' if not key('none', default='0') }}", false, "`| bool`"),
+        ("{{ key('none', default='Off') and true }}", false, "`| bool`"),
+        ("{% for it in ['no'] if typo or it %}{% endfor %}", false, "`| bool`"),
     ];
     for (text, waits, cause) in table {
-        let error = render(&format!("first\n{text}")).expect_err(text);
+        let error = render(&format!("{{% set first = 1 %}}\n{text}\n{{{{ 3 }}}}")).expect_err(text);
         let message = error.to_string();
         assert_eq!(matches!(error, Error::NotReady { .. }), waits, "{message}");
         let is_clear = message.starts_with("t:2: ") && message.contains(cause);
@@ -226,25 +253,67 @@ fn deep_syntax_is_rendered_or_refused() {
 }
 
 #[test]
-fn a_doubtful_conversion_renders_and_warns_once_with_its_line() {
-    static WARNINGS: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
-    let text =
-        "{{ '7' | int }} {{ none | int(5) }} {{ none | float(default=1.5) }} {{ 'Yes' | bool }}
-{{ none | int }}
-{{ key('a', default=none) | float }}
-{{ 'disabled' | bool }}
-{{ [none] | map('int') | first }}
-{% filter bool %}nope{% endfilter %}";
-    let template = Template::new("t", text).expect("a template");
-    let template = template.with_warnings(|it| WARNINGS.lock().expect("a lock").push(it.into()));
-    let source: RangeReader = Arc::new(|_| Some(Arc::default()));
-    for _ in 0..2 {
-        let rendered = template.render(&source).expect("a text");
-        assert_eq!(rendered, "7 5 1.5 true\n0\n0.0\ntrue\n0\ntrue");
+fn only_a_line_with_nothing_but_tags_disappears() {
+    #[rustfmt::skip]
+    let table = [
+        ("tls = {% if false %}on{% else %}off{% endif %}\nlimit = 5\n", "tls = off\nlimit = 5\n"),
+        ("{% for n in [1, 2] %}\ndb{{ n }}{% if loop.first %} primary{% endif %}\n{% endfor %}\n", "db1 primary\ndb2\n"),
+        ("{% for n in [] %}\n{{ n }}\n{% else %}# none{% endfor %}\n}\n", "# none\n}\n"),
+        ("a = 1 {# note #}\nb = 2 {# two\nlines #}\nc\n", "a = 1 \nb = 2 \nc\n"),
+        ("  {% if true %}a{% endif %}\n", "  a\n"),
+        ("a\n \t{% if true %} {# é #} {% if true %}  \nb\n  {% endif %}{% endif %} ", "a\nb\n"),
+        ("a\n\n  {% set x = [\n  1,\n  ] %}\n  {# two\nlines #}\n  \nb", "a\n\n  \nb"),
+        ("{{ '' }}\n{% if true %}{{ '{% a %}' }}{% endif %}\n", "\n{% a %}\n"),
+        ("  {% raw %}\n{% a %}\n{# b #}\n  {% endraw %}\nc {% raw %}{{{% endraw %}\n", "{% a %}\n{# b #}\nc {{\n"),
+        ("a\n  {%- if true -%}\n\n  b {#- c -#} d\n{% endif %}\n{{- 'e' }}", "abd\ne"),
+        ("  {%+ if true %}\na\n  {% endif +%}\nb", "  a\n\nb"),
+    ];
+    for (text, expected) in table {
+        for end in ["\n", "\r\n"] {
+            let rendered = render(&text.replace('\n', end)).map_err(|it| it.to_string());
+            assert_eq!(rendered, Ok(expected.replace('\n', end)), "{text:?}");
+        }
     }
-    let warnings = WARNINGS.lock().expect("a lock");
-    let places = Vec::from_iter(warnings.iter().filter_map(|it| it.split(": ").nth(1)));
-    assert_eq!(places, ["t:2", "t:3", "t:4", "t:5", "t:6"]);
+}
+
+#[test]
+fn a_line_break_is_written_only_if_the_template_asks_for_it() {
+    #[rustfmt::skip]
+    let uses = [
+        "{{ V }}", "{{ '' ~ V }}", "{{ V + '' }}", "{{ [V] | join }}", "{{ ''.join([V]) }}", "{{ V | trim }}", "{{ V | e }}",
+        "{{ V.strip() }}", "{{ 'x'.replace('x', V) }}", "{{ 'x' | replace('x', V) }}", "{{ '%s' | format(V) }}",
+        "{{ '%(a)s' | format(a=V) }}", "{{ typo | default(V) }}", "{{ (V ~ '\\n') | trim }}", "{{ ('%s\\n' | format(V)).strip() }}",
+        "{{ [V, ''] | join('\\n') | trim }}", "{% set it %}{{ V }}{% endset %}{{ it }}", "{% filter lower %}{{ V }}{% endfilter %}",
+        "{% macro m(it) %}{{ it }}{% endmacro %}{{ m(V) | lower }}",
+        "{% macro m() %}{{ caller() }}{% endmacro %}{% call m() %}{{ V }}{% endcall %}",
+        "{% for it in [[V]] recursive %}{{ it if it is string else loop(it) | lower }}{% endfor %}",
+    ];
+    #[rustfmt::skip]
+    let values = [
+        ("key('odd/lines')", false), ("keys('odd/').lines", false), ("('YQpi' | b64decode)", false),
+        ("('\"a\\\\rb\"' | fromjson)", false), ("('\"a\\\\u2028b\"' | fromjson)", false),
+        ("(key('odd/lines') | safe)", true), ("(key('odd/lines') | indent(0))", true), ("'a\\nb'", true),
+        ("(key('odd/lines').split('\\n') | join('\\n'))", true),
+    ];
+    for usage in uses {
+        for (value, is_asked) in values {
+            let text = usage.replace('V', value);
+            match render(&text) {
+                Ok(lines) if is_asked && lines == "a\nb" => {}
+                Err(error) if !is_asked && error.to_string().contains("has a line break") => {}
+                other => panic!("{text}: {other:?}"),
+            }
+        }
+    }
+    for (text, expected) in [
+        ("{{ key('odd/lines') | shell }}", "'a\nb'"),
+        ("{{ key('odd/lines') | replace('\\n', ' ') }}", "a b"),
+        ("{{ [key('odd/lines')] }}", "['a\\nb']"),
+        ("{{ [1] | tojson(indent=1) }}", "[\n 1\n]"),
+        ("{{ '%s\\n' | format('<') }}{{ '<\\n' | e }}", "<\n&lt;\n"),
+    ] {
+        assert_eq!(render(text).expect(text), expected);
+    }
 }
 
 #[test]

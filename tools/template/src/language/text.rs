@@ -8,7 +8,12 @@ use minijinja::{
 };
 use minijinja_contrib::pycompat;
 
+use super::line_breaks::{self, inherit, intended, unmarked};
 use super::{BYTES_PER_FUEL, mistake};
+
+/// `debug` and `key` are functions, and also likely names of a variable that was never set.
+pub(super) const FUNCTION: &str =
+    "the value is a function; call it, or give your variable a value with `set`";
 
 /// The built-in filters that convert arguments to text, and how many of their first arguments.
 #[rustfmt::skip]
@@ -32,7 +37,11 @@ pub(super) fn add(environment: &mut Environment) {
                 for argument in arguments.iter_mut().take(texts) {
                     *argument = as_text(state, argument.clone())?;
                 }
-                builtin(state, name, &arguments)
+                let result = builtin(state, name, &arguments)?;
+                Ok::<_, Error>(match name {
+                    "indent" | "safe" => intended(result),
+                    _ => result,
+                })
             },
         );
     }
@@ -41,11 +50,20 @@ pub(super) fn add(environment: &mut Environment) {
     environment.set_unknown_method_callback(method);
 }
 
+/// The text of a value that is not printed yet, and so may have any line breaks.
+pub(super) fn of(state: &mut State, value: Value) -> Result<String, Error> {
+    match (value.kind(), value.as_str()) {
+        (ValueKind::String, Some(text)) => Ok(text.to_owned()),
+        _ => state.format(value),
+    }
+}
+
 /// The engine has already refused undefined values, except the empty result of an `if` without
 /// `else`.
 fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error> {
     match value.kind() {
         ValueKind::None => return Err(mistake("the value is null, so it has no text")),
+        ValueKind::Plain => return Err(mistake(FUNCTION)),
         ValueKind::Bool => {
             return escape_formatter(out, state, &value.is_true().to_string().into());
         }
@@ -57,7 +75,7 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
                 _ => Ok(()),
             })?;
         }
-        _ => {}
+        _ => line_breaks::check(value)?,
     }
     escape_formatter(out, state, value)
 }
@@ -127,6 +145,11 @@ fn method(
         (ValueKind::String, "format", _) => Err(mistake(
             "there is no method `format`; use the filter, as in `'%s' | format(value)`",
         )),
+        (ValueKind::String, ..) => {
+            let result = pycompat::unknown_method_callback(state, value, name, arguments)?;
+            let operands = [std::slice::from_ref(value), arguments].concat();
+            Ok(inherit(state, result, &operands))
+        }
         _ => pycompat::unknown_method_callback(state, value, name, arguments),
     }
 }
@@ -143,7 +166,9 @@ fn as_text(state: &mut State, value: Value) -> Result<Value, Error> {
 fn builtin(state: &State, name: &str, arguments: &[Value]) -> Result<Value, Error> {
     let mut original = Environment::new();
     original.set_fuel(state.fuel_levels().map(|(_, remaining)| remaining));
-    original.empty_state().apply_filter(name, arguments)
+    let plain = Vec::from_iter(arguments.iter().cloned().map(unmarked));
+    let result = original.empty_state().apply_filter(name, &plain)?;
+    Ok(inherit(state, result, arguments))
 }
 
 /// Checks that a value can be written as JSON, which has null and booleans but no undefined values.
