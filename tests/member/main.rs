@@ -25,7 +25,7 @@
 //! - `space`: a full disk, automatic defragmentation, and slow readers.
 //! - `template`: files that follow services and keys.
 //! - `tls`: servers with certificates.
-//! - `tools`: continuous backups and standbys.
+//! - `tools`: continuous backups, mirrors and standbys.
 //! - `top`: who loads a cluster and what fills it, and what the log says about users.
 //! - `upgrade`: members of older and newer releases.
 //! - `verdicts`: commands report success only for what they have seen.

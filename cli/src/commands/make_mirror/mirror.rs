@@ -2,74 +2,129 @@
 //! change. It copies no leases, and stores no position: after a failure, the error has the revision
 //! at which to continue.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Client, Delete, Event, EventKind, KeyRange, Notice, OnGap, Op, Put, Scan, Txn, Watch,
+    Client, Delete, Event, EventKind, KeyRange, KeyValue, Notice, OnGap, Op, Put, Range, Scan,
+    Scanner, Watch,
 };
-use tokio::task::{JoinError, JoinSet};
 
-/// The most writes of existing keys in progress. More would not make the copy faster.
-const CONCURRENT_WRITES: usize = 64;
+use super::destination::{Destination, Outage};
+
+/// Existing keys are written once they have this size, a third of what servers accept by default.
+const BATCH_BYTES: usize = 512 << 10;
 
 /// A copy from one cluster to another.
-pub struct Mirror {
+pub struct Mirror<'a> {
     /// The cluster to read.
     pub source: Client,
-    /// The cluster to write.
-    pub destination: Client,
+    /// The keys with the new prefix.
+    pub destination: Destination,
     /// The prefix at the source.
     pub prefix: Bytes,
     /// What replaces the prefix at the destination.
     pub new_prefix: Bytes,
     /// The most changes in one transaction. At least 1.
     pub max_txn_ops: usize,
+    pub extra_keys: ExtraKeys,
+    /// Whether keys with leases become permanent keys, as with etcdctl, instead of being left out.
+    pub copies_leased: bool,
     /// Counts the copied keys and changes.
-    pub copied: AtomicU64,
+    pub copied: &'a AtomicU64,
 }
 
-impl Mirror {
+/// What to do with keys that only the destination has at the start. They may be its own, or may have
+/// been deleted at the source since an earlier run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ExtraKeys {
+    Refuse,
+    Delete,
+    Keep,
+}
+
+impl Mirror<'_> {
     /// Copies all changes from revision `first` on. As in etcdctl, a revision below 2 means the
     /// existing keys too.
     ///
     /// # Errors
     /// It returns only with an [`Error`](enum@Error).
-    pub async fn run(self: &Arc<Self>, first: i64) -> Result<(), Error> {
-        let first = match first {
-            2.. => first,
-            _ => self.copy_existing().await? + 1,
+    pub async fn run(mut self, first: i64) -> Result<(), Error> {
+        if first >= 2 {
+            return self.copy_changes(first).await;
+        }
+        let any_key = Range {
+            limit: 1,
+            keys_only: true,
+            ..Range::new(self.source_keys())
         };
-        self.copy_changes(first).await
+        let revision = self.source.range(any_key).await?.header.revision;
+        if self.extra_keys != ExtraKeys::Keep {
+            let mut outage = Outage::default();
+            while let Err(error) = self.settle_extra_keys(revision).await {
+                let Error::Destination(error) = error else {
+                    return Err(error);
+                };
+                outage.wait(error).await.map_err(Error::Destination)?;
+            }
+            outage.end();
+        }
+        self.copy_existing(revision).await?;
+        self.copy_changes(revision + 1).await
     }
 
-    /// Copies all existing keys. Returns the revision at which they were read.
-    async fn copy_existing(self: &Arc<Self>) -> Result<i64, Error> {
-        let keys = KeyRange::prefix(self.prefix.clone());
-        let mut existing = self.source.scan(Scan::new(keys));
-        let mut writes = JoinSet::new();
-        while let Some(kv) = existing.next().await? {
-            if writes.len() == CONCURRENT_WRITES {
-                finish(writes.join_next().await)?;
+    /// Deletes or refuses the keys that the source lacks at `revision`. Keys with leases belong to
+    /// the destination's own clients.
+    async fn settle_extra_keys(&mut self, revision: i64) -> Result<(), Error> {
+        let mut wanted = self.scan_source(revision);
+        let keys = self.destination.keys.clone();
+        let mut found = self.destination.client.scan(Scan::new(keys));
+        // Both scans are in the same order. No key is empty, so this one precedes all.
+        let mut next_wanted = Some(Bytes::new());
+        let mut deletions = Vec::new();
+        while let Some(kv) = found.next().await.map_err(Error::Destination)? {
+            while next_wanted.as_ref().is_some_and(|it| *it < kv.key) {
+                let next = self.next_to_copy(&mut wanted).await?;
+                next_wanted = next.map(|it| self.renamed(&it.key));
             }
-            let (mirror, put) = (self.clone(), Put::new(self.renamed(&kv.key), kv.value));
-            writes.spawn(async move { mirror.write(vec![Op::Put(put)]).await });
+            if kv.lease != 0 || next_wanted.as_ref() == Some(&kv.key) {
+                continue;
+            }
+            if self.extra_keys == ExtraKeys::Refuse {
+                return Err(Error::ExtraKey(String::from_utf8_lossy(&kv.key).into()));
+            }
+            deletions.push(delete(kv.key));
+            if deletions.len() == self.max_txn_ops {
+                self.write(&deletions).await.map_err(Error::Destination)?;
+                deletions.clear();
+            }
         }
-        while !writes.is_empty() {
-            finish(writes.join_next().await)?;
+        self.write(&deletions).await.map_err(Error::Destination)
+    }
+
+    async fn copy_existing(&mut self, revision: i64) -> Result<(), Error> {
+        let mut existing = self.scan_source(revision);
+        let (mut puts, mut size_bytes) = (Vec::new(), 0);
+        while let Some(kv) = self.next_to_copy(&mut existing).await? {
+            size_bytes += kv.key.len() + kv.value.len();
+            puts.push(self.put(&kv));
+            if puts.len() == self.max_txn_ops || size_bytes >= BATCH_BYTES {
+                self.write(&puts).await.map_err(Error::Destination)?;
+                (puts, size_bytes) = (Vec::new(), 0);
+            }
         }
-        Ok(existing.revision())
+        self.write(&puts).await.map_err(Error::Destination)
     }
 
     /// Copies all changes from revision `first` on, each revision in one transaction if it is not
     /// too large. Returns only on failure.
-    async fn copy_changes(&self, first: i64) -> Result<(), Error> {
+    async fn copy_changes(&mut self, first: i64) -> Result<(), Error> {
         let mut next = first;
         let watcher = self.source.watch(Watch {
             start_revision: first,
             on_gap: OnGap::Fail,
-            ..Watch::new(KeyRange::prefix(self.prefix.clone()))
+            prev_kv: !self.copies_leased,
+            ..Watch::new(self.source_keys())
         });
         let watcher = watcher.await?;
         while let Some(notice) = watcher.next().await? {
@@ -79,8 +134,8 @@ impl Mirror {
             else {
                 continue;
             };
-            for events in events.chunks(self.max_txn_ops) {
-                let changes = events.iter().map(|event| self.change(event)).collect();
+            let changes = Vec::from_iter(events.iter().filter_map(|it| self.change(it)));
+            for changes in changes.chunks(self.max_txn_ops) {
                 let written = self.write(changes).await;
                 written.map_err(|error| Error::Interrupted(error, next))?;
             }
@@ -89,12 +144,47 @@ impl Mirror {
         Err(Error::WatchEnded)
     }
 
-    fn change(&self, event: &Event) -> Op {
-        let key = self.renamed(&event.kv.key);
-        match event.kind {
-            EventKind::Put => Op::Put(Put::new(key, event.kv.value.clone())),
-            EventKind::Delete => Op::Delete(Delete::new(KeyRange::key(key))),
+    /// A key that gets a lease is deleted. One that had a lease before was never copied, so a key
+    /// of that name is the destination's own.
+    fn change(&self, event: &Event) -> Option<Op> {
+        let is_put = event.kind == EventKind::Put;
+        if is_put && self.is_copied(&event.kv) {
+            return Some(self.put(&event.kv));
         }
+        let was_copied = match &event.prev_kv {
+            Some(previous) => self.is_copied(previous),
+            // The key is new, or its previous state is compacted.
+            None => !is_put || event.kv.version > 1,
+        };
+        was_copied.then(|| delete(self.renamed(&event.kv.key)))
+    }
+
+    fn is_copied(&self, kv: &KeyValue) -> bool {
+        kv.lease == 0 || self.copies_leased
+    }
+
+    fn source_keys(&self) -> KeyRange {
+        KeyRange::prefix(self.prefix.clone())
+    }
+
+    fn scan_source(&self, revision: i64) -> Scanner {
+        self.source.scan(Scan {
+            revision,
+            ..Scan::new(self.source_keys())
+        })
+    }
+
+    async fn next_to_copy(&self, scanner: &mut Scanner) -> Result<Option<KeyValue>, Error> {
+        loop {
+            match scanner.next().await? {
+                Some(kv) if !self.is_copied(&kv) => {}
+                next => return Ok(next),
+            }
+        }
+    }
+
+    fn put(&self, kv: &KeyValue) -> Op {
+        Op::Put(Put::new(self.renamed(&kv.key), kv.value.clone()))
     }
 
     /// The name of a key at the destination.
@@ -104,20 +194,16 @@ impl Mirror {
             .into()
     }
 
-    async fn write(&self, changes: Vec<Op>) -> keystead_client::Result<()> {
+    async fn write(&mut self, changes: &[Op]) -> keystead_client::Result<()> {
+        self.destination.write(changes).await?;
         let count = changes.len() as u64;
-        self.destination.txn(Txn::default().then(changes)).await?;
         self.copied.fetch_add(count, Ordering::Relaxed);
         Ok(())
     }
 }
 
-/// Fails if a write has failed.
-fn finish(written: Option<Result<keystead_client::Result<()>, JoinError>>) -> Result<(), Error> {
-    match written {
-        Some(written) => written?.map_err(Error::Destination),
-        None => Ok(()),
-    }
+fn delete(key: Bytes) -> Op {
+    Op::Delete(Delete::new(KeyRange::key(key)))
 }
 
 /// Why a mirror has stopped.
@@ -126,10 +212,16 @@ pub enum Error {
     /// A read or the watch at the source has failed.
     #[error(transparent)]
     Source(#[from] keystead_client::Error),
-    /// The destination has failed before all existing keys were copied.
+    /// The destination has refused a call before all existing keys were copied.
     #[error("at the destination: {0}")]
     Destination(keystead_client::Error),
-    /// A change could not be written. All changes before the given revision are copied.
+    /// The destination has a key that the source lacks.
+    #[error(
+        "the destination has keys that the source lacks, such as {0:?}, so nothing was copied; add --prune to delete \
+         them, or --merge to keep them"
+    )]
+    ExtraKey(String),
+    /// A change was refused. All changes before the given revision are copied.
     #[error(
         "at the destination: {0}; all changes before revision {1} are copied: continue with --rev {1}"
     )]
@@ -137,7 +229,4 @@ pub enum Error {
     /// The source has ended the watch.
     #[error("the watch ended")]
     WatchEnded,
-    /// A task has panicked.
-    #[error(transparent)]
-    Task(#[from] JoinError),
 }

@@ -1,15 +1,15 @@
 //! `make-mirror`: copies keys to another cluster, and then every change.
 
+mod destination;
 mod mirror;
 
 use std::ffi::OsString;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::Args;
 use keystead_client::bytes::Bytes;
-use keystead_client::{Client, ConnectOptions};
+use keystead_client::{Client, ConnectOptions, KeyRange};
 use keystead_config::Defaults;
 use tokio::time::sleep;
 
@@ -18,20 +18,22 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{self, Context, bytes};
 use crate::output::Printer;
 use crate::revision_or_time::RevisionOrTime;
-use mirror::{Error, Mirror};
+use destination::Destination;
+use mirror::{Error, ExtraKeys, Mirror};
 
 /// How often to print the number of copied changes.
 const REPORT: Duration = Duration::from_secs(30);
-/// The default time limit of a write. The destination may be without a leader for a while.
+/// The default time limit of one attempt to write. The destination may be without a leader for a
+/// while.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Copies all keys to another cluster, and then every change
 #[derive(Args)]
 #[command(after_help = "\
-The mirror runs until it is stopped or a write fails; the error then says how to continue. Every 30 seconds it prints how many changes it
-has copied. Leases are not copied: a key stays at the destination until it is deleted at the source.
+The mirror runs until it is stopped or a write is refused, and waits through outages of the destination. Every 30 seconds it prints how
+many changes it has copied. Keys with leases are left out, unless the command runs as etcdctl.
 
-Example: keystead make-mirror --prefix config/ 10.0.0.9:2379")]
+Example: keystead make-mirror --prefix config/ --prune 10.0.0.9:2379")]
 pub struct MakeMirror {
     /// Endpoint of the destination
     #[arg(value_name = "DESTINATION", num_args = 0..)]
@@ -42,6 +44,13 @@ pub struct MakeMirror {
     /// Copy only changes from this revision or time on, not the existing keys
     #[arg(long, value_name = "REVISION|TIME", default_value = "0")]
     rev: RevisionOrTime,
+    /// First delete the keys under the destination's prefix that the source lacks, unless they have
+    /// a lease
+    #[arg(long, conflicts_with_all = ["rev", "merge"])]
+    prune: bool,
+    /// Keep the keys that the source lacks. Without this or --prune, they are an error
+    #[arg(long)]
+    merge: bool,
     /// Maximum number of changes in one transaction at the destination
     #[arg(long, value_name = "N", default_value_t = 128)]
     max_txn_ops: usize,
@@ -99,26 +108,34 @@ impl MakeMirror {
             }
         }
         let client = self.connect(destination, &context).await?;
+        let new_prefix = match (self.no_dest_prefix, self.dest_prefix.is_empty()) {
+            (true, _) => Bytes::new(),
+            (false, true) => bytes(&self.prefix),
+            (false, false) => bytes(&self.dest_prefix),
+        };
+        let is_etcdctl = context.defaults == Defaults::Etcd;
+        let copied = AtomicU64::new(0);
         let mirror = Mirror {
             source: context.client.clone(),
-            destination: client,
+            destination: Destination::new(client, KeyRange::prefix(new_prefix.clone())),
             prefix: bytes(&self.prefix),
-            new_prefix: match (self.no_dest_prefix, self.dest_prefix.is_empty()) {
-                (true, _) => Bytes::new(),
-                (false, true) => bytes(&self.prefix),
-                (false, false) => bytes(&self.dest_prefix),
-            },
+            new_prefix,
             max_txn_ops: self.max_txn_ops.max(1),
-            copied: AtomicU64::new(0),
+            extra_keys: match (self.prune, self.merge || is_etcdctl) {
+                (true, _) => ExtraKeys::Delete,
+                (false, true) => ExtraKeys::Keep,
+                (false, false) => ExtraKeys::Refuse,
+            },
+            copies_leased: is_etcdctl,
+            copied: &copied,
         };
-        let mirror = Arc::new(mirror);
         let copying = async {
             let first = self.rev.first(&context.client, false).await?;
             mirror.run(first).await.map_err(CommandError::from)
         };
         tokio::select! {
             ended = copying => ended,
-            failed = report(&mirror.copied, &context.printer) => failed,
+            failed = report(&copied, &context.printer) => failed,
         }
     }
 
