@@ -45,7 +45,7 @@ impl Export {
             is_raw: self.raw_prefix,
         };
         let out = Output::new(true);
-        let exported = export(&context.client, prefix, scan, out).await?;
+        let exported = export(&context.client, &prefix, scan, out).await?;
         let (keys, revision) = (exported.keys, exported.revision);
         report(&match exported.leased {
             0 => format!("Keys exported at revision {revision}: {keys}"),

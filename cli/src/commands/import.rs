@@ -87,11 +87,6 @@ impl Import {
             with_values: self.diff,
         };
         let plan = import.plan(&context.client, file).await?;
-        if plan.has_unread_lists {
-            notice(
-                "warning: stored list items that the file lacks are kept; replacing lists needs read permission on the prefix",
-            );
-        }
         self.options.apply(&context, plan).await.map(drop)
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use keystead_backup::{Archive, ChainId, Identities, Storage};
 use keystead_client::Kind;
-use keystead_history::{self as history, Action, Error, Prefix, When};
+use keystead_history::{self as history, Action, Error, Overrides, Prefix, When};
 
 use crate::arguments::refuse_empty_prefix;
 use crate::command_error::{CommandError, Exit, Result};
@@ -19,7 +19,7 @@ use crate::terminal::report;
 /// Reverts the changes of a revision, or restores a prefix to an earlier state
 #[derive(Args)]
 #[command(after_help = "\
-Changes that fit in one request are applied in one revision. Keys that were modified later or have a lease are listed and left unchanged. The command is safe to repeat.
+Changes that fit in one request are applied in one revision. Keys that were modified later, have a lease, or belong to a queue or job are listed and left unchanged. The command is safe to repeat.
 
 Example: keystead undo 1042
 Example: keystead undo --prefix config/ '10m ago' --dry-run")]
@@ -37,6 +37,9 @@ pub struct Undo {
     /// Also overwrite and delete keys that were written later
     #[arg(long)]
     force: bool,
+    /// Also restore the items of queues and the records of jobs, which repeats finished work
+    #[arg(long)]
+    include_work: bool,
     #[command(flatten)]
     options: PlanOptions,
     /// The continuous backup to read if the cluster no longer has the state: a directory or the URL
@@ -84,7 +87,10 @@ impl Undo {
                 is_raw: self.options.raw_prefix,
             },
             backup,
-            force: self.force,
+            overrides: Overrides {
+                later: self.force,
+                work: self.include_work,
+            },
         };
         let when = match self.when {
             RevisionOrTime::Revision(..=0) => {
@@ -113,6 +119,9 @@ impl Undo {
             )),
             (true, 0, None) => report(&format!("Revision {revision} changed no such key")),
             _ => {}
+        }
+        if done.items.iter().any(|it| it.action == Action::KeepWork) {
+            report("Queues and jobs stay as they are; --include-work restores them too");
         }
         let mut actions = done.items.iter().map(|item| item.action);
         if actions.any(|action| matches!(action, Action::KeepLater(_))) {

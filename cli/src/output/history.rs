@@ -146,6 +146,7 @@ pub(super) fn written_lines(
             }
             Action::KeepLater(None) => " (changed later)".to_owned(),
             Action::KeepLeased => " (has or had a lease)".to_owned(),
+            Action::KeepWork => " (belongs to a queue or job)".to_owned(),
             Action::Create | Action::Update | Action::Delete => String::new(),
         };
         kept += usize::from(!why.is_empty());
@@ -187,6 +188,7 @@ pub(super) fn written_json(report: &Report, dry_run: bool, hex: bool) -> String 
         let (reason, revision) = match item.action {
             Action::KeepLater(revision) => (Some("changed_later"), revision),
             Action::KeepLeased => (Some("lease"), None),
+            Action::KeepWork => (Some("work"), None),
             Action::Create | Action::Update | Action::Delete => (None, None),
         };
         let mut fields = json!({
@@ -215,6 +217,6 @@ fn verb(action: Action) -> &'static str {
         Action::Create => "create",
         Action::Update => "update",
         Action::Delete => "delete",
-        Action::KeepLater(_) | Action::KeepLeased => "keep",
+        Action::KeepLater(_) | Action::KeepLeased | Action::KeepWork => "keep",
     }
 }

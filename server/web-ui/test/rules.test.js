@@ -68,13 +68,13 @@ test("an undo is planned and written as by keystead undo", async () => {
     const [before, after, now] = [row.before, row.after, row.now].map(
       (it) => it && stored("k", it[0], it[1], BigInt(it[2])),
     );
-    const step = stepOf("k", before, after, now);
+    const step = stepOf(row.key ?? "k", before, after, now);
     let plan = step?.action ?? "unchanged";
     serve = (_, { compare: [{ mod_revision }], success: [{ request_put: put }] }) => {
       plan += `: ${put ? `put ${atob(put.value)}` : "delete"} if modified at ${mod_revision}`;
       return {};
     };
-    if (step && step.action !== "later" && step.action !== "leased") await writeAllIfUnchanged([step]);
+    if (step && !["later", "leased", "work"].includes(step.action)) await writeAllIfUnchanged([step]);
     assert.equal(plan, row.plan, JSON.stringify(row));
   }
 });

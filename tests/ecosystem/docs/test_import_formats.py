@@ -87,7 +87,9 @@ def test_env_files_are_read_as_by_python_dotenv(endpoint: str, tmp_path: Path) -
         quote = random.choice(["", "'", '"'])
         value = quote + text(random, ["\nK"]) + quote
         line = name + random.choice(["=", " = ", "=\t"]) + value + random.choice(["", " ", " # a", "#b", "\n"])
-        return entry(random) if any(binding.error for binding in parse_stream(io.StringIO(line))) else line
+        # python-dotenv also accepts a name without `=`, such as the second line of a value without quotes.
+        is_refused = any(it.error or (it.key and it.value is None) for it in parse_stream(io.StringIO(line)))
+        return entry(random) if is_refused else line
 
     for path in files(tmp_path, "env", lambda random: "\n".join(entry(random) for _ in range(ENTRIES))):
         assert imported(endpoint, path) == flattened(dotenv_values(path, interpolate=False)), path

@@ -12,7 +12,7 @@ use super::{connect, contents, fails, ok, on_each, revision};
 fn file(count: usize, value: &str, last: Option<(&str, &str)>) -> String {
     let mut keys = Map::from_iter((0..count).map(|it| (format!("a/{it:04}"), value.into())));
     keys.extend(last.map(|(key, value)| (key.to_owned(), value.into())));
-    json!({ "keys": keys }).to_string()
+    json!({ "prefix": "", "keys": keys }).to_string()
 }
 
 fn save(server: &Server, text: String) {

@@ -35,7 +35,7 @@ async fn only_the_lists_of_the_file_are_replaced() {
         ("f.toml", "[[t.u]]\na = 1\n[[t.u]]\nb = 2", "[[t.u]]\nb = 2", "t/u[0]/b 2"),
         ("f.properties", "u[0].a=1\nu[1].b=2", "u[0].b=2", "u[0].b 2"),
         ("f.properties", "p[404]=a", "p[500]=b", "p[404] a p[500] b"),
-        ("export", "keys: {'u[1]': a}", "keys: {'u[0]': b}", "u[0] b u[1] a"),
+        ("export", "prefix: ''\nkeys: {'u[1]': a}", "prefix: ''\nkeys: {'u[0]': b}", "u[0] b u[1] a"),
     ];
     on_each(&[], async |server| {
         for (number, (name, old, new, expected)) in table.iter().enumerate() {
@@ -80,13 +80,16 @@ async fn a_list_may_span_the_revisions_of_a_split_import() {
 }
 
 #[tokio::test]
-async fn a_user_with_permission_for_single_keys_imports_them_with_a_warning() {
+async fn a_user_with_permission_for_single_keys_imports_no_list() {
     let site = Deployment::reference(1).await;
-    site.run("role grant-permission user-app readwrite u[0]");
-    std::fs::write(site.path("f.yml"), "u: [a]").expect("written");
-    let said = site.run("--profile cluster/app import cluster/f.yml");
-    assert!(
-        said.contains("create  u[0]") && said.contains("are kept"),
-        "{said}"
-    );
+    for key in ["u[0]", "v"] {
+        site.run(&format!("role grant-permission user-app readwrite {key}"));
+    }
+    let import = |text: &str| {
+        std::fs::write(site.path("f.yml"), text).expect("written");
+        site.try_run("--profile cluster/app import cluster/f.yml")
+    };
+    let refused = import("u: [a]").expect_err("other items may exist");
+    assert!(refused.contains("grant it on the prefix"), "{refused}");
+    import("v: a").expect("it has no list");
 }

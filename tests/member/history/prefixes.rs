@@ -27,10 +27,11 @@ async fn a_forgotten_slash_is_refused_where_it_would_change_other_keys() {
         fails(server, line, refusal).await;
     }
     assert!(
-        ok(server, "export app --raw-prefix")
+        !fails(server, "export app", "\"app2/db\"")
             .await
-            .contains("app2/db")
+            .contains("app2")
     );
+    assert!(ok(server, "export app --raw-prefix").await.contains("app2"));
     assert_eq!(revision(&connect(server)).await, 5);
 
     ok(

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use keystead_client::{Client, Delete, KeyRange, Op, Put, Range, Scan, Txn};
 use keystead_harness::{is_long, seed};
-use keystead_history::{File, Import, Prefix, Undo, export};
+use keystead_history::{File, Import, Overrides, Prefix, Undo, export};
 use keystead_tests::Random;
 
 use super::{connect, on_each, revision};
@@ -60,7 +60,7 @@ async fn undoing_the_latest_changes_in_turn_passes_through_each_earlier_state() 
             client,
             prefix: Prefix::default(),
             backup: None,
-            force: false,
+            overrides: Overrides::default(),
         };
         for _ in 0..rounds() {
             let mut changes = Vec::new();
@@ -89,7 +89,7 @@ async fn importing_an_export_restores_its_state_in_one_revision() {
             let (exported, mut text) = (change(client, random).await, Vec::new());
             export(
                 client,
-                Prefix {
+                &Prefix {
                     bytes: "a/".into(),
                     is_raw: false,
                 },

@@ -56,7 +56,13 @@ async fn a_file_from_windows_is_imported_and_exported_as_it_was() {
             FILE.replace("a/", "copy/")
         );
         fs::write(server.directory().join("all.json"), r#"{"keys": {}}"#).expect("a file");
-        fails(server, "import all.json --prune", "no \"prefix\"").await;
+        fails(server, "import all.json", "add --format export").await;
+        fails(
+            server,
+            "import all.json --format export --prune",
+            "add --prefix",
+        )
+        .await;
         fs::write(server.directory().join("app.toml"), "[db]\nport = 5432").expect("written");
         fails(server, "import app.toml --prune", "add --prefix").await;
         fails(

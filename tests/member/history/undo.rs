@@ -2,7 +2,9 @@
 
 use keystead_tests::Server;
 
-use super::{backed_up, columns, contents, fails, history, ok, on_each, run, start_backup};
+use super::{
+    backed_up, columns, connect, contents, fails, history, ok, on_each, revision, run, start_backup,
+};
 
 const FORCE: &str = "--force overwrites";
 
@@ -61,6 +63,41 @@ async fn undo_steps_back_through_several_revisions_without_force() {
         assert_eq!(contents(server, "k").await, "k good");
     })
     .await;
+}
+
+#[tokio::test]
+async fn queues_and_jobs_are_restored_only_on_request() {
+    let server = &Server::keystead().await;
+    let client = connect(server);
+    let queue = client.queue("app/mail");
+    ok(server, "put app/color blue").await;
+    queue.enqueue("finished").await.expect("an item");
+    let before = revision(&client).await;
+    let item = queue.claim().await.expect("an item");
+    item.ack().await.expect("acknowledged");
+    queue.enqueue("pending").await.expect("an item");
+    ok(server, "del app/color; once report --every 1h -- true").await;
+
+    for flags in [
+        "--prefix app/",
+        "--prefix app/ --force",
+        "--prefix __jobs/ --force",
+    ] {
+        let report = ok(server, &format!("undo {before} {flags}")).await;
+        assert!(report.contains("belongs to a queue or job"), "{report}");
+    }
+    assert_eq!(contents(server, "app/color").await, "app/color blue");
+    let items = contents(server, "app/mail/").await;
+    assert!(items.contains("pending") && !items.contains("finished"));
+    assert_ne!(contents(server, "__jobs/").await, "");
+
+    ok(
+        server,
+        &format!("undo {before} --prefix app/ --force --include-work"),
+    )
+    .await;
+    let items = contents(server, "app/mail/").await;
+    assert!(items.contains("finished") && !items.contains("pending"));
 }
 
 #[tokio::test]

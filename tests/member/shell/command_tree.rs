@@ -112,7 +112,7 @@ impl Scene {
         for (name, text) in [
             (
                 "keys.json",
-                json!({"keys": {format!("i{HOSTILE}"): HOSTILE}}).to_string(),
+                json!({"prefix": "", "keys": {format!("i{HOSTILE}"): HOSTILE}}).to_string(),
             ),
             ("services.yaml", "services: []".to_owned()),
             (

@@ -130,6 +130,12 @@ pub enum Error {
     /// Pruning was requested for what may be the error message of a failed download.
     #[error("the input is not an export, and has no known extension, so --prune needs --format")]
     UnknownFormat,
+    /// The stored items of a list are unknown, so some could remain beside the new ones.
+    #[error(
+        "a list or an empty value replaces all stored items, which needs permission on all keys that begin with its \
+         name; grant it on the prefix: {0}"
+    )]
+    UnreadableList(keystead_client::Error),
     /// The export cannot be written.
     #[error(transparent)]
     Output(#[from] io::Error),

@@ -23,6 +23,7 @@ mod transfer;
 mod undo;
 mod values;
 mod watched;
+mod work;
 
 pub use error::Error;
 pub use file::File;
@@ -33,5 +34,5 @@ pub use plan::{Action, Item, Plan, Report};
 pub use prefix::{Prefix, is_directory};
 pub use service::{enable, revision_at};
 pub use transfer::{Exported, Import, export};
-pub use undo::{Undo, When};
+pub use undo::{Overrides, Undo, When};
 pub use values::Values;

@@ -15,8 +15,6 @@ use crate::values::Values;
 /// The writes to perform. Nothing is written until the plan is [applied](Self::apply).
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// The user may not read all items of the stored lists, so those that the file lacks stay.
-    pub has_unread_lists: bool,
     pub(crate) writes: Vec<Write>,
     report: Report,
     with_values: bool,
@@ -58,6 +56,8 @@ pub enum Action {
     /// The key is skipped, because it has or had a lease. Such a key signals that a client is
     /// alive, so only that client may write it.
     KeepLeased,
+    /// An undo skips the key, because it belongs to a queue or a job.
+    KeepWork,
 }
 
 /// One key that a plan must consider.

@@ -35,7 +35,7 @@ pub struct Exported {
 /// is not valid JSON.
 pub async fn export(
     client: &Client,
-    prefix: Prefix,
+    prefix: &Prefix,
     scan: Scan,
     out: impl Write,
 ) -> Result<Exported, Error> {
@@ -81,21 +81,13 @@ impl Import {
     ///
     /// # Errors
     /// [`Error::NoPrefix`], [`Error::UnknownFormat`], [`Error::UnevenPrefixes`],
-    /// [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
+    /// [`Error::AmbiguousPrefix`], [`Error::UnreadableList`] and [`Error::Cluster`].
     pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
         let mut file = self.moved(file)?;
         let mut plan = Plan::new(self.with_values);
         let stored = match self.prune {
             true => self.read_prefix(client, &file).await?,
-            false => match read_keys_and_lists(client, &file).await {
-                // The user may have permission for exactly the keys of the file.
-                Err(Error::Cluster(error)) if error.kind == Kind::PermissionDenied => {
-                    plan.has_unread_lists = true;
-                    file.lists.names.clear();
-                    read_keys_and_lists(client, &file).await?
-                }
-                read => read?,
-            },
+            false => read_keys_and_lists(client, &file).await?,
         };
         let replaced = stored
             .keys()
@@ -173,17 +165,32 @@ impl Import {
 
 /// Reads only what the file replaces: its prefix may be empty, or exceed the user's permissions.
 async fn read_keys_and_lists(client: &Client, file: &File) -> Result<Keys, Error> {
-    let names = Vec::from_iter(file.lists.names.iter().cloned());
     let outside = file.keys.keys().filter(|it| file.lists.owner(it).is_none());
-    let single = Vec::from_iter(outside.chain(&names).cloned());
+    let single = Vec::from_iter(outside.cloned());
     let found = batches::read(client, &single, 0).await?.into_iter();
+    let mut stored = Keys::from_iter(found.flatten().map(|kv| (kv.key.clone(), kv)));
+
+    let lists = read_lists(client, &Vec::from_iter(file.lists.names.iter().cloned())).await;
+    stored.extend(lists.map_err(|error| match error {
+        // The user may have permission for exactly the keys of the file.
+        Error::Cluster(error) if error.kind == Kind::PermissionDenied => {
+            Error::UnreadableList(error)
+        }
+        other => other,
+    })?);
+    Ok(stored)
+}
+
+/// Reads the items of lists, and the keys that stand for empty ones.
+async fn read_lists(client: &Client, names: &[Bytes]) -> Result<Keys, Error> {
+    let found = batches::read(client, names, 0).await?.into_iter();
     let mut stored = Keys::from_iter(found.flatten().map(|kv| (kv.key.clone(), kv)));
 
     let request = |name: &Bytes| Range {
         limit: BATCHED_LIST_KEYS,
         ..Range::new(lists::items(name))
     };
-    let found = batches::read_each(client, &names, request, |it| (!it.more).then_some(it.kvs));
+    let found = batches::read_each(client, names, request, |it| (!it.more).then_some(it.kvs));
     for (name, items) in names.iter().zip(found.await?) {
         match items {
             Some(kvs) => stored.extend(kvs.into_iter().map(|kv| (kv.key.clone(), kv))),

@@ -10,6 +10,7 @@ use crate::plan::{Action, Plan, Wanted};
 use crate::point_in_time::{self, Backup, Keys, Touched};
 use crate::prefix::Prefix;
 use crate::service::revision_at;
+use crate::work::is_work;
 
 /// A point in the past.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +29,25 @@ pub struct Undo<'a> {
     pub prefix: Prefix,
     /// What to read if the cluster no longer has the state.
     pub backup: Option<&'a Archive>,
-    /// Whether later writes are overwritten too.
-    pub force: bool,
+    /// What is restored although it is skipped by default.
+    pub overrides: Overrides,
+}
+
+/// The keys that an undo changes only on request.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Overrides {
+    /// Those that were written later.
+    pub later: bool,
+    /// The items of queues and the records of jobs.
+    pub work: bool,
+}
+
+impl Overrides {
+    /// Why a key stays as it is. `later` is the action for one that was written later.
+    fn obstacle(self, key: &[u8], later: Option<Action>) -> Option<Action> {
+        let work = (!self.work && is_work(key)).then_some(Action::KeepWork);
+        work.or(later.filter(|_| !self.later))
+    }
 }
 
 impl Undo<'_> {
@@ -50,13 +68,13 @@ impl Undo<'_> {
         let now = batches::read(self.client, &names, 0).await?;
         let mut plan = Plan::default();
         for (touched, now) in touched.into_iter().zip(&now) {
-            revert(&mut plan, touched, now.as_ref(), self.force);
+            revert(&mut plan, touched, now.as_ref(), self.overrides);
         }
         plan.within(&self.prefix)
     }
 
     /// Plans to restore all keys to their state at a past point, and returns the revision of that
-    /// state. Every value written since then counts as a later write, so without `force` only
+    /// state. Every value written since then counts as a later write, so by default only
     /// deleted keys are restored.
     ///
     /// # Errors
@@ -82,8 +100,8 @@ impl Undo<'_> {
         let mut plan = Plan::default();
         for key in names {
             let (before, now) = (then.remove(&key), now.get(&key));
-            let later = now.filter(|_| !self.force);
-            let obstacle = later.map(|kv| Action::KeepLater(Some(kv.mod_revision)));
+            let later = now.map(|kv| Action::KeepLater(Some(kv.mod_revision)));
+            let obstacle = self.overrides.obstacle(&key, later);
             plan.add(Wanted::as_before(key, before), now, obstacle);
         }
         Ok((plan.within(&self.prefix)?, revision))
@@ -115,11 +133,11 @@ impl Undo<'_> {
 }
 
 /// Adds the undo of one key's change to `plan`.
-fn revert(plan: &mut Plan, touched: Touched, now: Option<&KeyValue>, force: bool) {
+fn revert(plan: &mut Plan, touched: Touched, now: Option<&KeyValue>, overrides: Overrides) {
     let Touched { key, before, after } = touched;
     let is_later = now.map(|kv| &kv.value) != after.as_ref();
     let keep = Action::KeepLater(now.map(|kv| kv.mod_revision));
-    let obstacle = (is_later && !force).then_some(keep);
+    let obstacle = overrides.obstacle(&key, is_later.then_some(keep));
     plan.add(Wanted::as_before(key, before), now, obstacle);
 }
 
@@ -145,12 +163,13 @@ mod tests {
         let table = include_str!("../tests/undo.json");
         for case in serde_json::from_str::<Vec<Value>>(table).expect("the table is JSON") {
             let touched = Touched {
-                key: "k".into(),
+                key: case["key"].as_str().unwrap_or("k").to_owned().into(),
                 before: state(&case["before"]),
                 after: state(&case["after"]).map(|kv| kv.value),
             };
             let mut plan = Plan::default();
-            revert(&mut plan, touched, state(&case["now"]).as_ref(), false);
+            let now = state(&case["now"]);
+            revert(&mut plan, touched, now.as_ref(), Overrides::default());
             let write = plan.writes.first().map_or_else(String::new, |write| {
                 let operation = match &write.value {
                     Some(value) => format!("put {}", value.escape_ascii()),
@@ -164,6 +183,7 @@ mod tests {
                 Some(Action::Delete) => "delete",
                 Some(Action::KeepLater(_)) => "later",
                 Some(Action::KeepLeased) => "leased",
+                Some(Action::KeepWork) => "work",
                 None => "unchanged",
             };
             assert_eq!(case["plan"], format!("{action}{write}"), "{case}");

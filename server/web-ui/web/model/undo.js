@@ -11,7 +11,7 @@ import { Pager } from "../api/pager.js";
 /**
  * @typedef {object} Step
  * @property {Bytes} key
- * @property {"create" | "update" | "delete" | "later" | "leased"} action The last two leave the key as it is.
+ * @property {"create" | "update" | "delete" | "later" | "leased" | "work"} action The last three leave the key as it is.
  * @property {Bytes | undefined} value What the key was before the revision.
  * @property {bigint} modRevision What it has now; 0 if it does not exist.
  * @property {bigint} lease What it has now.
@@ -19,6 +19,8 @@ import { Pager } from "../api/pager.js";
 
 /** The web UI undoes a revision in one transaction, and servers allow 128 operations by default. */
 export const MAX_KEYS = 100;
+/** The items and claims of queues, and the records of jobs. Their earlier state would repeat or drop work. */
+const WORK = /\/\d{18,19}$|#claims\/|__jobs\//;
 
 /** Servers allow 1.5 MiB in a request by default, which leaves room for the rest of the transaction. */
 export const MAX_BYTES = 1_500_000;
@@ -88,6 +90,7 @@ export function stepOf(key, before, after, now) {
   if (before?.value === now?.value) return undefined;
   const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n, lease: now?.lease ?? 0n };
   if (before?.lease || now?.lease) return { ...step, action: "leased" };
+  if (WORK.test(key)) return { ...step, action: "work" };
   if (now?.value !== after?.value) return { ...step, action: "later" };
   return { ...step, action: !before ? "delete" : now ? "update" : "create" };
 }

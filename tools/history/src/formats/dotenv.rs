@@ -5,7 +5,9 @@ use super::keys::Keys;
 use super::tree::Lines;
 use crate::error::Error;
 
-pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
+/// Returns the error of the first name without `=`, which may be the rest of the value before it.
+pub(super) fn read(text: &str, keys: &mut Keys) -> Result<Option<Error>, Error> {
+    let mut bare_name = None;
     let lines = Lines::of(text);
     let mut rest = text.trim_start();
     while !rest.is_empty() {
@@ -13,16 +15,17 @@ pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
         if !rest.starts_with('#') {
             let (name, value) = assignment(&mut rest).map_err(|it| Error::syntax(line, it))?;
             keys.check_name(line, &name)?;
-            if value.is_none() {
-                let warning = format!("line {line}: no `=`; a value of several lines needs quotes");
-                keys.warnings.push(warning);
+            if value.is_none() && bare_name.is_none() {
+                let cause =
+                    "no `=`; a value of several lines needs quotes, and an empty one is NAME=";
+                bare_name = Some(Error::syntax(line, cause));
             }
             keys.replace(line, name.into(), value.unwrap_or_default().into())?;
         }
         take_until(&mut rest, |it| it == '\n');
         rest = rest.trim_start();
     }
-    Ok(())
+    Ok(bare_name)
 }
 
 /// Reads up to the comment or the end of the line.

@@ -18,6 +18,12 @@ pub(super) fn is_consul(root: &Node) -> bool {
         .is_some_and(|items| items.first().is_none_or(is_entry))
 }
 
+/// Other tools leave out the flags.
+pub(super) fn resembles_consul(root: &Node) -> bool {
+    let first = root.items().and_then(|items| items.first());
+    first.is_some_and(|it| it.get("key").and(it.get("value")).is_some())
+}
+
 pub(super) fn is_etcdctl(root: &Node) -> bool {
     let header = root.get("header");
     header.is_some_and(|it| it.get("cluster_id").or(root.get("kvs")).is_some())

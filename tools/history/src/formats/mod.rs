@@ -28,6 +28,8 @@ use keys::{Keys, MAX_BYTES};
 use tree::Node;
 
 const STORE_WHOLE: &str = "--key KEY stores the file whole, with all its documents";
+const NO_PREFIX: &str =
+    "the file has \"keys\" but no \"prefix\"; for an export, add --format export";
 
 /// The format of a file to import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +108,9 @@ pub fn read_file(
         },
         Some(_) => None,
         None => match File::parse(&text) {
-            Ok(file) => return Ok((file, keys.warnings)),
+            Ok(file) if file.prefix.is_some() => return Ok((file, keys.warnings)),
+            // It may as well be a configuration whose only section has that name.
+            Ok(_) => Some(Error::Unusable(NO_PREFIX.to_owned())),
             Err(error) => Some(error),
         },
     };
@@ -132,7 +136,10 @@ fn read_text(
 ) -> Result<Origin, Error> {
     use Origin::{Configuration, Dump, Unknown};
     let root = match syntax {
-        Some(Format::Env) => return dotenv::read(text, keys).and(Ok(Configuration)),
+        Some(Format::Env) => {
+            let bare_name = dotenv::read(text, keys)?;
+            return bare_name.map_or(Ok(Configuration), Err);
+        }
         Some(Format::Properties) => {
             let Some(line) = properties::read(text, keys)? else {
                 return Ok(Configuration);
@@ -147,6 +154,11 @@ fn read_text(
     };
     if syntax == Some(Format::Consul) || dumps::is_consul(&root) {
         return dumps::read_consul(&root, keys).and(Ok(Dump));
+    }
+    if dumps::resembles_consul(&root) {
+        let cause =
+            "expected a map of keys, but found a list; for Consul's keys, add --format consul";
+        return Err(Error::syntax(root.line, cause));
     }
     let may_be_etcdctl = export_error.is_some() || root.get("kvs").is_some();
     if syntax == Some(Format::Etcdctl) || (may_be_etcdctl && dumps::is_etcdctl(&root)) {

@@ -87,7 +87,12 @@ fn check_text(bytes: &[u8], format: Format, key: &str) -> Result<Vec<String>, Er
 
 fn validate(text: &str, format: Format, key: &str, keys: &mut Keys) -> Result<(), Error> {
     match format {
-        Format::Env => dotenv::read(text, keys),
+        Format::Env => {
+            // Docker takes a name alone from its own environment.
+            let bare_name = dotenv::read(text, keys)?;
+            keys.warnings.extend(bare_name.map(|it| it.to_string()));
+            Ok(())
+        }
         Format::Properties => properties::read(text, keys).map(drop),
         Format::Toml => toml::parse(text).map(drop),
         Format::Yaml => keystead_yaml::documents(text)?

@@ -25,6 +25,7 @@ const EFFECTS = {
   delete: () => badge("bad", "Is deleted"),
   later: () => badge("warning", "Stays: changed later"),
   leased: ({ lease }) => badge("neutral", lease ? "Stays: belongs to a lease" : "Stays: its earlier value had a lease"),
+  work: () => badge("neutral", "Stays: belongs to a queue or job"),
 };
 
 /**
@@ -59,7 +60,7 @@ export function confirmUndo(range, revision) {
       return { title, body, action: { label: "Read again", run: replan } };
     }
     const { steps } = plan;
-    const writes = steps?.filter(({ action }) => action !== "later" && action !== "leased") ?? [];
+    const writes = steps?.filter(({ action }) => !["later", "leased", "work"].includes(action)) ?? [];
     if (!steps || !fitsUndo(writes)) {
       return { title, body: h("p", UNDO_LIMIT, " ", h("code", undoCommand(range, revision)), " has no such limit.") };
     }
