@@ -28,10 +28,6 @@ use crate::terminal::report;
 use crate::timestamp::{self, ParsedTime};
 use crate::verdict::conclude;
 
-/// A restored state that is known only for a time this much before the wanted one is worth a
-/// warning.
-const TIME_TOLERANCE: Duration = Duration::from_secs(5);
-
 /// Backs up every change to a directory or a bucket, for point-in-time recovery
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead backup run s3://backups/production")]
@@ -87,9 +83,10 @@ pub struct Verify {
 pub struct Run {
     #[command(flatten)]
     location: Location,
-    /// Retention period: any state within it can be restored
-    #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "7d")]
-    retention: Duration,
+    /// Retention period: any state within it can be restored. It is stored with the backup
+    /// [default: the stored period, or else 7d]
+    #[arg(long, value_name = "DURATION", value_parser = positive)]
+    retention: Option<Duration>,
     /// Interval between snapshots. A restore replays at most the changes of one interval
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "6h")]
     snapshot_interval: Duration,
@@ -221,11 +218,11 @@ impl Restore {
         checked.map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
         let file = scratch.join("restored.db");
         let restored = replay(&self.from.location, request(file.clone())).await?;
-        if has_peers(&config) && restored.is_last && self.revision.is_some() {
-            anstream::eprintln!(
-                "Warning: this is the last revision in the backup. If the backup agent is still running, it may add leases or users to \
-                 it before the next member is restored"
-            );
+        if has_peers(&config) && restored.may_change && self.revision.is_some() {
+            return Err(CommandError::arguments(
+                "all members need the same state, but the backup agent is running, and may still add leases or users to this \
+                 revision: stop the agent, or restore each member from one --snapshot-file",
+            ));
         }
         let what = snapshot::Restore {
             file,
@@ -239,7 +236,6 @@ impl Restore {
 
 /// Writes the snapshot file, and says which state it has.
 async fn replay(location: &Location, request: backup::Request) -> Result<backup::Restored> {
-    let target = request.target;
     let restored = backup::restore(&location.open()?, request).await?;
     warn(&restored.problems);
     warn_of_uncopied(restored.uncopied.as_slice());
@@ -249,14 +245,6 @@ async fn replay(location: &Location, request: backup::Request) -> Result<backup:
         let (other, end) = (span.chain, span.last);
         anstream::eprintln!(
             "Warning: chain {other} goes further, to {end}. If the cluster has lost its data since, restore with --chain {other}"
-        );
-    }
-    if let Target::Time(wanted) = target
-        && wanted.since(time) > TIME_TOLERANCE
-    {
-        anstream::eprintln!(
-            "Warning: the backup was behind the cluster at {wanted}, so changes between {time} and then are left out. \
-             --revision restores them"
         );
     }
     Ok(restored)

@@ -109,8 +109,8 @@ class BackupAgent:
 
 
 def restore_newest(place: Path, *flags: object) -> subprocess.CompletedProcess[str]:
-    """Restores the newest state. Of several histories, it chooses the newest, which the refusal lists first."""
+    """Restores the newest state. If a chain must be chosen, it takes the one that the refusal lists first."""
     command = keystead("backup", "restore", place, *flags)
     restore = run(command)
-    choice = re.search(r"--chain (\w+)  ends with", restore.stderr)
+    choice = re.search(r"--chain (\w+) (?: ends with|restores)", restore.stderr)
     return run([*command, "--chain", choice[1]]) if choice else restore

@@ -147,6 +147,25 @@ pub enum Problem {
     /// A chain has changes, but no snapshot before them.
     #[error("the first snapshot in {0}/snapshots is missing")]
     MissingSnapshot(String),
+    /// A chain has only changes: no head, and no complete snapshot.
+    #[error(
+        "{name} has changes up to revision {last}, but no snapshot to apply them to: the backup is an incomplete copy, \
+         or its agent has not stored that snapshot yet"
+    )]
+    IncompleteChain {
+        /// The chain's directory.
+        name: String,
+        /// Its last revision.
+        last: i64,
+    },
+    /// The generations of two chains show that another one was between them.
+    #[error("a whole chain is missing between {after} and {before}")]
+    MissingChain {
+        /// The directory of the earlier chain.
+        after: String,
+        /// That of the later one.
+        before: String,
+    },
     /// An object's bytes have changed.
     #[error("{name} is damaged: {reason}")]
     Damaged {

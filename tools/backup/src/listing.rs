@@ -4,7 +4,7 @@
 use std::fmt;
 
 use crate::error::{Error, Problem};
-use crate::layout::{Chain, ChainId, Run, dirs};
+use crate::layout::{Chain, ChainId, Inventory, Run, dirs};
 use crate::storage::Storage;
 use crate::time::Time;
 
@@ -70,12 +70,17 @@ impl fmt::Display for Point {
 /// # Errors
 /// [`Error::Empty`], [`Error::Storage`], and [`Problem::Newer`].
 pub async fn list(storage: &Storage) -> Result<Listing, Error> {
-    Ok(Listing::of(&chains(storage).await?))
+    Ok(Listing::of_all(&inventory(storage).await?))
 }
 
 /// The chains whose first snapshot was stored, in the order in which they began. There is at least
 /// one.
 pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
+    Ok(inventory(storage).await?.chains)
+}
+
+/// Those chains, and the ones that are lost.
+pub(crate) async fn inventory(storage: &Storage) -> Result<Inventory, Error> {
     let mut chains = Vec::new();
     for dir in dirs(storage).await? {
         let (mut chain, mut before) = (Chain::list(storage, dir).await?, Vec::new());
@@ -87,16 +92,19 @@ pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
             (chain, before) = (Chain::list(storage, dir).await?, problems);
         }
         chain.allow_for_copy(storage).await?;
-        chains.extend(Some(chain).filter(Chain::has_begun));
+        chains.push(chain);
     }
-    chains.sort_by_cached_key(Chain::rank);
-    match chains.is_empty() {
-        true => Err(Error::Empty(storage.to_string())),
-        false => Ok(chains),
-    }
+    Inventory::of(storage, chains).await
 }
 
 impl Listing {
+    pub(crate) fn of_all(inventory: &Inventory) -> Listing {
+        let mut listing = Listing::of(&inventory.chains);
+        let lost = inventory.lost_earlier.iter().chain(&inventory.lost_newest);
+        listing.problems.extend(lost.cloned());
+        listing
+    }
+
     pub(crate) fn of(chains: &[Chain]) -> Listing {
         let mut spans = Vec::new();
         for chain in chains {

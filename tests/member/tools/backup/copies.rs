@@ -67,3 +67,29 @@ async fn a_copy_of_a_running_backup_restores_what_existed_when_it_began() {
         assert_says(&errors(&verified), "Error: the changes between");
     }
 }
+
+#[tokio::test]
+async fn a_copy_that_has_only_the_changes_of_the_newest_chain_is_refused() {
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
+    let old = recorder.stores(&source, "old").await;
+    recorder.stop().await;
+    let earlier = destination.files("");
+    // Another key begins another chain.
+    let key = "--encrypt-to=age1d5rsrmn0f8h6pzp657pl93mgt5hnfxpmtna7yr3yx50u76v0p4uqs3aygk";
+    let recorder = destination.recording(&source, &[key]).await;
+    recorder.stores(&source, "new").await;
+    recorder.stop().await;
+    let later = ["/heads/", "/snapshots/"].map(|it| destination.files(it));
+    for file in later.concat().iter().filter(|it| !earlier.contains(it)) {
+        fs::remove_file(file).expect("removed");
+    }
+
+    let verified = destination.run("verify", &[]);
+    assert!(!verified.status.success(), "{verified:?}");
+    assert_says(&errors(&verified), "but no snapshot to apply them to");
+    let refused = destination.restore_file(&[]).expect_err("changes are lost");
+    let chain = refused.split("--chain ").nth(1).expect(&refused);
+    let restored = destination.restore_file(&["--chain", &chain[..8]]);
+    assert_says(&restored.expect("restored"), &format!("at revision {old}"));
+}

@@ -1,7 +1,9 @@
 //! The states that a restore can be asked for, and what it makes of them.
 
 use std::process::Command;
+use std::time::Duration;
 
+use jiff::Timestamp;
 use keystead_proto::etcdserverpb::{AuthRoleAddRequest, AuthRoleListRequest, LeaseLeasesRequest};
 use keystead_tests::{Cluster, Kind, Server, Session, oracle, output_of};
 
@@ -53,6 +55,26 @@ async fn a_mistaken_deletion_is_undone_by_revision_and_by_time() {
             reason,
         );
     }
+}
+
+#[tokio::test]
+async fn a_time_at_which_no_agent_knew_the_state_is_refused() {
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
+    let known = recorder.stores(&source, "a").await;
+    recorder.stop().await;
+    write(&source, "unseen").await;
+    // A restore accepts a state that is up to 5 s older than the time.
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    let time = format!("--time={}", Timestamp::now());
+    let recorder = destination.recording(&source, &[]).await;
+    recorder.stores(&source, "b").await;
+    recorder.stop().await;
+
+    let refused = destination
+        .restore_file(&[&time])
+        .expect_err("it lacks a key");
+    assert_says(&refused, &format!("specify revision {known} "));
 }
 
 #[tokio::test]
@@ -175,6 +197,22 @@ async fn revisions_rise_with_every_restore_that_has_no_flag() {
         let revision = write(&source, "lost").await;
         assert!(revision > std::mem::replace(&mut highest, revision));
     }
+}
+
+#[tokio::test]
+async fn members_are_not_restored_from_a_revision_that_may_still_change() {
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
+    let last = format!("--revision={}", recorder.stores(&source, "a").await);
+    let cluster = Cluster::prepare(Kind::Keystead, 2, &[]).await;
+    let mut cluster = cluster.expect("it is built");
+    let flags = [&last, "--bump-revision=1000", "--mark-compacted"];
+    let refused = destination.restore_to(cluster.member(0), &flags);
+    assert_says(&errors(&refused), "stop the agent");
+
+    recorder.stop().await;
+    let restored = destination.restore_to(cluster.member(0), &flags);
+    assert!(restored.status.success(), "{restored:?}");
 }
 
 #[tokio::test]

@@ -15,6 +15,8 @@ pub(crate) struct Chain {
     pub dir: ChainDir,
     /// The last one.
     pub head: Result<Head, Problem>,
+    /// Whether the last head says that its agent continues.
+    pub is_running: bool,
     /// When its heads were written, in order.
     pub heads: Vec<RunTime>,
     pub label: Label,
@@ -112,6 +114,7 @@ impl Chain {
         Chain {
             dir,
             head,
+            is_running: false,
             heads: Vec::new(),
             label: Label::default(),
             chunks: Vec::new(),
@@ -123,11 +126,13 @@ impl Chain {
 
     async fn of_heads(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
         let (heads, last) = read_heads(storage, dir).await?;
+        let is_running = last.as_ref().is_ok_and(|it| it.is_running);
         let (head, label) = match last {
             Ok(last) => (Ok(last.head), last.label),
             Err(problem) => (Err(problem), Label::default()),
         };
         Ok(Chain {
+            is_running,
             heads,
             label,
             ..Chain::new(dir, head)

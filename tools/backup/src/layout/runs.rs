@@ -133,6 +133,7 @@ mod tests {
                 chain: ChainId(1),
             },
             head: Err(Problem::Missing("the head".to_owned())),
+            is_running: false,
             heads: Vec::new(),
             label: Label::default(),
             chunks: Vec::new(),

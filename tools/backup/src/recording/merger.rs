@@ -47,7 +47,7 @@ pub(super) fn start(backup: &Backup, queue: &Queue) -> (Collector, impl Future<O
     let (complete, groups) = mpsc::channel(1);
     let collector = Collector {
         group: None,
-        longest_span: LONGEST_SPAN.min(backup.options.retention / 4),
+        longest_span: LONGEST_SPAN.min(backup.period.get() / 4),
         complete,
     };
     (collector, merge_all(backup, queue, groups))

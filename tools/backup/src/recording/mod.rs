@@ -14,6 +14,7 @@ mod http;
 mod inspection;
 mod merger;
 mod metrics;
+mod period;
 mod queue;
 mod recorder;
 mod retention;
@@ -40,6 +41,7 @@ use crate::layout::Head;
 use crate::storage::Storage;
 use crate::time::Time;
 use metrics::Metrics;
+use period::Period;
 use queue::{Queue, UploadState};
 use recorder::{FINAL_READ_TIMEOUT, Interruption};
 use snapshots::SnapshotFile;
@@ -61,8 +63,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(30);
 #[non_exhaustive]
 pub struct Options {
     /// How far back every state can be restored. Only time during which a backup agent is running
-    /// counts.
-    pub retention: Duration,
+    /// counts. It is stored with the backup. Without it, the stored one applies, or else 7 days.
+    pub retention: Option<Duration>,
     /// The time between snapshots. A restore replays at most the changes of this time.
     pub snapshot_interval: Duration,
     /// The least time between two chunks, unless one is full.
@@ -76,7 +78,7 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Options {
         Options {
-            retention: Duration::from_secs(7 * 24 * 3600),
+            retention: None,
             snapshot_interval: Duration::from_secs(6 * 3600),
             write_interval: Duration::from_secs(1),
             http: None,
@@ -89,6 +91,7 @@ impl Default for Options {
 struct Backup {
     storage: Storage,
     options: Options,
+    period: Period,
     metrics: Metrics,
     is_stopping: watch::Sender<bool>,
 }
@@ -136,6 +139,7 @@ impl Backup {
     fn new(storage: Storage, options: Options) -> Backup {
         Backup {
             storage,
+            period: Period::new(options.retention),
             options,
             metrics: Metrics::default(),
             is_stopping: watch::Sender::new(false),
@@ -205,6 +209,9 @@ impl Backup {
         first: Option<SnapshotFile>,
         take_snapshot: impl AsyncFn() -> Result<SnapshotFile, Error>,
     ) -> bool {
+        if let Err(error) = period::refresh(self).await {
+            self.report("read the retention period", &error);
+        }
         let (collector, merging) = merger::start(self, queue);
         let uploading = uploader::upload(self, queue, collector);
         let storing = async { tokio::join!(recording, uploading, merging) };

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::Backup;
 use super::queue::Queue;
+use super::{Backup, period};
 use crate::error::{Error, Problem};
 use crate::layout::{self, Chain, Chunk, GRACE, Role, StoredSnapshot, dirs};
 use crate::storage::Storage;
@@ -27,17 +27,24 @@ const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
 const MAX_REFUSED_MERGES: usize = 4;
 
 pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
-    let grace = (backup.options.retention / 4).clamp(SHORTEST_GRACE, GRACE);
     let mut merged = HashSet::new();
     loop {
+        let refreshed = period::refresh(backup).await;
+        let period = backup.period.get();
+        let grace = (period / 4).clamp(SHORTEST_GRACE, GRACE);
         let mut pass = Pass {
             backup,
             now: queue.run_time(),
+            period,
             grace,
             merged_earlier: merged,
             merged: HashSet::new(),
         };
-        if let Err(error) = pass.run(queue).await {
+        let applied = match refreshed {
+            Ok(()) => pass.run(queue).await,
+            unknown => unknown,
+        };
+        if let Err(error) = applied {
             backup.report("apply the retention policy", &error);
         }
         merged = pass.merged;
@@ -48,6 +55,7 @@ pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
 struct Pass<'a> {
     backup: &'a Backup,
     now: RunTime,
+    period: Duration,
     /// It is also the pause between two passes.
     grace: Duration,
     /// The merged chunks that the previous pass has found beside their originals.
@@ -82,7 +90,7 @@ impl Pass<'_> {
     }
 
     fn is_expired(&self, time: RunTime) -> bool {
-        self.now.since(time) >= self.backup.options.retention
+        self.now.since(time) >= self.period
     }
 
     /// Whether all states within the retention come after the snapshot.

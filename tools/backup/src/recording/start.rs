@@ -14,12 +14,12 @@ use super::snapshots::{ATTEMPT_INTERVAL, SnapshotFile};
 use super::uploader::HEAD_INTERVAL;
 use super::{Backup, inspection, is_ahead_of_clock};
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, ChainDir, ChainId, ChunkEnd, Head, Label};
+use crate::layout::{self, Chain, ChainDir, ChainId, ChunkEnd, FIRST_GENERATION, Head, Label};
 use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
 /// The generation of a chain in format 1 once it is continued. New chains have higher ones.
-const UPGRADED_GENERATION: u64 = 1;
+const UPGRADED_GENERATION: u64 = FIRST_GENERATION - 1;
 /// How often the head of another backup agent is read in its interval, to see whether that runs.
 const HEAD_POLLS: u32 = 8;
 
@@ -259,7 +259,7 @@ async fn begin(
     }
     let history = file.snapshot.timeline.as_ref().map(|it| it.history);
     let mut label = Label {
-        generation: UPGRADED_GENERATION + 1,
+        generation: FIRST_GENERATION,
         history: history.unwrap_or(0),
         timeline: file.snapshot.timeline.clone(),
         recipients: backup.options.recipients.checksum(),

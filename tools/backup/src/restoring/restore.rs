@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use keystead_atomic_file::{Draft, PRIVATE};
 use keystead_server::snapshot::{Origin, Replay, ReplayError};
@@ -12,9 +13,15 @@ use super::target::{Choice, Target};
 use crate::error::{Error, Problem};
 use crate::keys::Identities;
 use crate::layout::{Chain, ChainId};
-use crate::listing::{Listing, Span, chains};
+use crate::listing::{Listing, Span, chains, inventory};
 use crate::storage::Storage;
 use crate::time::Time;
+
+/// A state counts as that at a time if the source is known to have had it at most this much earlier.
+const TIME_TOLERANCE: Duration = Duration::from_secs(5);
+/// An agent that has not seen its source for this long adds nothing. An idle one writes a head
+/// every minute.
+const AGENT_SILENCE: Duration = Duration::from_secs(120);
 
 /// What to restore, and where.
 #[derive(Clone)]
@@ -40,14 +47,13 @@ pub struct Restored {
     /// The number of its keys.
     pub keys: u64,
     /// The latest time, up to the requested one, at which the source is known to have had this
-    /// state. Changes made while no backup agent was running carry the time at which they were
-    /// read, so this may be long before the requested time.
+    /// state.
     pub time: Time,
     /// The chain that had it.
     pub chain: ChainId,
-    /// Whether the chain has no later revision, so that a running backup agent may still add to
-    /// this one.
-    pub is_last: bool,
+    /// Whether it is the last revision of a chain that an agent is recording. Its leases and users
+    /// may then still change.
+    pub may_change: bool,
     /// If the newest state was wanted, the last span with a higher revision, as after a
     /// point-in-time recovery.
     pub higher: Option<Span>,
@@ -73,7 +79,19 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let unwritable = |error| Error::Output(path.clone(), error);
     // Fails before the long work.
     draft(path).map_err(unwritable)?;
-    let chains = chains(storage).await?;
+    let inventory = inventory(storage).await?;
+    let chains = inventory.chains;
+    if let (Target::Newest, None, Some(lost), Some(usable)) = (
+        target,
+        request.chain,
+        inventory.lost_newest.first(),
+        chains.last(),
+    ) {
+        let usable = usable.dir.chain;
+        return Err(target.unavailable(format!(
+            "{lost}; --chain {usable} restores the state before those changes"
+        )));
+    }
     let ends = Listing::of(&chains)
         .spans
         .into_iter()
@@ -100,12 +118,14 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     };
     let spans = Listing::of(others).spans;
     let higher = spans.iter().rfind(|it| it.last.revision > saved.revision);
+    let is_recorded =
+        choice.chain.is_running && Time::now().since(choice.span.last.time) < AGENT_SILENCE;
     Ok(Restored {
         revision: saved.revision,
         keys: saved.keys,
         time,
         chain: choice.span.chain,
-        is_last: saved.revision >= choice.span.last.revision,
+        may_change: is_recorded && saved.revision >= choice.span.last.revision,
         higher: higher.copied(),
         problems,
         uncopied: choice.chain.uncopied.clone(),
@@ -174,6 +194,16 @@ pub(super) async fn replay(
     if !is_reached {
         let last = format!("the last state before that is {}", replayer.point());
         return Err(unavailable(reading, last));
+    }
+    // Changes that were made while no agent was running carry the time at which they were read.
+    if let Target::Time(time) = target
+        && time.since(replayer.current) > TIME_TOLERANCE
+    {
+        let (revision, known) = (replayer.replay.revision(), replayer.current);
+        return Err(target.unavailable(format!(
+            "the backup agent was behind the cluster then, so the times of the changes after {known} are unknown; \
+             specify revision {revision} for the state before them, or a later revision"
+        )));
     }
     Ok(replayer)
 }

@@ -16,7 +16,7 @@ use super::replayer::{Limit, READS_AT_ONCE, Reading, Replayer, replay_error};
 use crate::error::{Error, Problem};
 use crate::keys::Identities;
 use crate::layout::{self, Chain, Role, Run, Snapshot};
-use crate::listing::{Listing, chains};
+use crate::listing::{Listing, inventory};
 use crate::storage::Storage;
 
 /// How often a backup is listed and read, if its agent removes all of it meanwhile. That takes a
@@ -68,9 +68,10 @@ async fn verify_chains(
     identities: &Identities,
     scratch: &Path,
 ) -> Result<Verified, Error> {
-    let chains = chains(storage).await?;
+    let inventory = inventory(storage).await?;
+    let chains = &inventory.chains;
     let mut verified = Verified {
-        listing: Listing::of(&chains),
+        listing: Listing::of_all(&inventory),
         checklist: Checklist::of(chains.iter().flat_map(items)),
         snapshots: 0,
         chunks: 0,

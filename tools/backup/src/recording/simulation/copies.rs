@@ -44,7 +44,7 @@ async fn under_load(world: &World, options: Options, work: impl Future<Output = 
 async fn a_copy_within_the_grace_period_has_all_that_existed_when_it_began() {
     let world = World::new();
     let options = Options {
-        retention: 4 * GRACE,
+        retention: Some(4 * GRACE),
         snapshot_interval: GRACE,
         ..Options::default()
     };

@@ -3,6 +3,7 @@
 mod bucket;
 mod copies;
 mod source;
+mod verdicts;
 mod world;
 
 use std::fs;
@@ -32,7 +33,7 @@ async fn objects_and_requests_stay_bounded_for_two_retention_periods() {
     // The long run has the default retention.
     let days = if is_long() { 7 } else { 2 };
     let options = Options {
-        retention: DAY * days as u32,
+        retention: Some(DAY * days as u32),
         ..Options::default()
     };
 
@@ -66,6 +67,33 @@ async fn objects_and_requests_stay_bounded_for_two_retention_periods() {
     };
     assert!(!world.record(options, work).await);
     world.assert_intact().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_retention_that_was_chosen_last_applies_to_all_agents() {
+    let world = World::new();
+    let options = |days: Option<u32>| Options {
+        retention: days.map(|it| it * DAY),
+        snapshot_interval: DAY,
+        ..Options::default()
+    };
+    let oldest = async || {
+        list(&world.storage).await.expect("a listing").spans[0]
+            .first
+            .revision
+    };
+    assert!(!world.record(options(Some(2)), world.source.write(1)).await);
+
+    let restarted = async {
+        // This agent has read the period before a second one extends it.
+        assert!(!world.record(options(Some(30)), world.source.write(1)).await);
+        sleep(10 * DAY).await;
+    };
+    assert!(!world.record(options(None), restarted).await);
+    assert_eq!(oldest().await, 1);
+
+    assert!(!world.record(options(Some(2)), sleep(GRACE)).await);
+    assert_eq!(oldest().await, world.source.revision());
 }
 
 #[tokio::test(start_paused = true)]
@@ -148,7 +176,7 @@ async fn chunks_stay_if_their_replacement_is_damaged() {
 async fn locked_chunks_cause_no_error_and_expire() {
     let world = World::new();
     let options = Options {
-        retention: 10 * MINUTE,
+        retention: Some(10 * MINUTE),
         snapshot_interval: 5 * MINUTE,
         ..Options::default()
     };

@@ -34,6 +34,8 @@ pub(super) struct Source {
     revision: watch::Sender<i64>,
     /// The revision and the file of the last snapshot.
     saved: RefCell<(i64, Vec<u8>)>,
+    /// A revision, and the records that the feed has in place of the true ones.
+    pub misreported: Option<(i64, Vec<Record>)>,
 }
 
 impl Source {
@@ -41,6 +43,7 @@ impl Source {
         Source {
             revision: watch::Sender::new(1),
             saved: RefCell::new((1, EMPTY.clone())),
+            misreported: None,
         }
     }
 
@@ -63,13 +66,23 @@ impl Source {
             let (head, revision) = (queue.read(UploadState::received).head, self.revision());
             queue.push(Batch {
                 after: Some(head.cursor),
-                changes: (head.mark.revision + 1..=revision).map(change).collect(),
+                changes: (head.mark.revision + 1..=revision)
+                    .map(|it| self.reported(it))
+                    .collect(),
                 source_position: revision.cast_unsigned(),
                 source_revision: revision,
                 ..Batch::default()
             });
             let _ = timeout(HEARTBEAT, changes.changed()).await;
         }
+    }
+
+    fn reported(&self, revision: i64) -> Change {
+        let mut change = change(revision);
+        if let Some((_, records)) = self.misreported.as_ref().filter(|it| it.0 == revision) {
+            change.records.clone_from(records);
+        }
+        change
     }
 
     pub(super) async fn snapshot(&self) -> Result<SnapshotFile, Error> {

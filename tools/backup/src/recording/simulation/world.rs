@@ -7,8 +7,10 @@ use tokio::time::sleep;
 
 use super::bucket::Bucket;
 use super::source::{KEY, Source};
+use crate::error::Problem;
 use crate::keys::Identities;
 use crate::layout::{Chain, ChainDir, ChainId, GRACE, Label};
+use crate::recording::inspection::begun_chains;
 use crate::recording::queue::Queue;
 use crate::recording::{Backup, Options};
 use crate::restoring::{Archive, Target, verify};
@@ -45,8 +47,12 @@ impl World {
     /// Runs an agent during `work`, and then stops it. Returns whether it has counted an error.
     pub(super) async fn record(&self, options: Options, work: impl Future<Output = ()>) -> bool {
         let outline = async |dir| Chain::outline(&self.storage, dir).await.expect("a listing");
-        let (chain, earliest) = (outline(self.dir).await, outline(DIR).await);
-        let run_time = chain.last_run_time().max(earliest.last_run_time());
+        let (chain, all) = (outline(self.dir).await, begun_chains(&self.storage).await);
+        let times = all
+            .expect("a listing")
+            .into_iter()
+            .map(|it| it.last_run_time());
+        let run_time = times.max().unwrap_or_default();
         let (head, first) = match chain.head {
             Ok(head) => (head, None),
             Err(_) => {
@@ -56,7 +62,7 @@ impl World {
         };
         // An agent gives a chain that it begins the next generation.
         let label = Label {
-            generation: (self.dir != DIR).into(),
+            generation: (self.dir.chain.0 - DIR.chain.0).into(),
             ..Label::default()
         };
         let queue = Queue::new(self.dir, label, head, run_time);
@@ -97,6 +103,13 @@ impl World {
         let key = state.keys(KEY, b"", 1).expect("the key").remove(0);
         assert_eq!((state.revision(), key.version), (revision, revision - 1));
         assert_eq!(key.value, revision.to_string());
+    }
+
+    /// What a verification finds.
+    pub(super) async fn problems(&self) -> Vec<Problem> {
+        let (identities, scratch) = (self.identities.clone(), self.scratch.path().into());
+        let verified = verify(&self.storage, identities, scratch).await;
+        verified.expect("a result").listing.problems
     }
 
     /// Verifies the backup, and restores the source's state.
