@@ -100,7 +100,7 @@ class Host:
             shutil.copytree(self._deployment.directory / "authority", copy / "authority")
             shutil.copytree(self.directory, copy / "member", ignore=shutil.ignore_patterns("data"))
             clock = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-400d"] if expired else []
-            run([*clock, *keystead("cert", "renew", copy)]).check_returncode()
+            run([*clock, *keystead("cert", "renew", copy, "member")]).check_returncode()
             for file in ("server.crt", "peer.crt"):
                 (copy / "member" / file).replace(self.directory / file)
 

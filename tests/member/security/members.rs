@@ -28,7 +28,6 @@ async fn members_that_a_forced_recovery_has_dropped_are_replaced_and_revoked() {
 
     let printed = site.run(&replace);
     assert!(printed.contains("cluster/m1/*"), "{printed}");
-    assert!(!printed.contains("default settings"), "{printed}");
     assert!(configuration(&site, 4).contains("auto-compaction-retention: 1h"));
     assert!(!configuration(&site, 4).contains("force-new-cluster"));
     site.start(4);
@@ -69,17 +68,15 @@ async fn a_member_that_was_restored_without_its_configuration_gets_its_address_b
 }
 
 #[tokio::test]
-async fn a_member_without_settings_to_copy_does_not_compact_the_cluster() {
-    let mut site = Deployment::running(1).await;
+async fn no_member_is_added_without_settings_to_copy() {
+    let site = Deployment::running(1).await;
     site.until_served("admin", 1).await;
     fs::remove_file(site.path("m1/keystead.yaml")).expect("removed");
 
-    let printed = site.run(&format!("cert member cluster {}", site.host(2)));
-    assert!(printed.contains("does not compact"), "{printed}");
-    let text = configuration(&site, 2);
-    assert!(!text.contains("auto-compaction-retention"), "{text}");
-    site.start(2);
-    site.until_served("admin", 2).await;
+    let refused = site.try_run(&format!("cert member cluster {}", site.host(2)));
+    let refused = refused.expect_err("the settings are unknown");
+    assert!(refused.contains("copy one back"), "{refused}");
+    assert!(!site.run("member list").contains(&site.peer_url(2)));
 }
 
 #[tokio::test]

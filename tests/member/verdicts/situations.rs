@@ -36,6 +36,9 @@ async fn members_that_refuse_the_certificate_do_not_count_as_unreachable() {
     cp.arg("-a")
         .args(["authority", "admin"].map(|it| site.path(it)));
     assert!(output_of(cp.arg(&mine)).status.success());
+    for member in ["m1", "m2", "m3"] {
+        fs::create_dir_all(mine.join("removed").join(member)).expect("created");
+    }
     site.run("cert rotate-ca mine prepare");
     fs::copy(mine.join("admin/ca.crt"), site.path("m1/ca.crt")).expect("a copy");
     site.run("cert rotate-ca mine switch");
@@ -127,6 +130,30 @@ async fn superseded_keys_that_the_directory_does_not_know_cause_a_warning() {
     assert_says(&site.run(line), "are unknown, and may not exist");
     site.run("cert renew cluster worker --new-keys");
     assert!(!site.run(line).contains("Warning"));
+}
+
+#[tokio::test]
+async fn a_site_whose_directories_have_moved_is_not_overlooked() {
+    let mut site = Deployment::running(1).await;
+    site.run("cert user cluster worker --prefix app/");
+    add_standby(&mut site, &[2]).await;
+    site.kill(2);
+    fs::rename(site.path("m2"), site.path("../m2")).expect("moved");
+
+    let unknown = "member m2: its site is unknown";
+    assert_fails(&site, "cert revoke cluster worker", unknown);
+    for line in [
+        "cert renew cluster".to_owned(),
+        "cert rotate-ca cluster prepare".to_owned(),
+        format!("cert member cluster m3={}", site.host(3)),
+        format!("cert standby cluster other m3={}", site.host(3)),
+    ] {
+        assert_fails(&site, &line, "the directories of m2 are missing");
+    }
+
+    fs::create_dir_all(site.path("removed/m2")).expect("created");
+    let revoked = site.run("cert revoke cluster m2 -w json");
+    assert_says(&revoked, "replication-m2");
 }
 
 #[tokio::test]

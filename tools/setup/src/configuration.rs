@@ -122,13 +122,6 @@ impl InitialCluster {
     }
 }
 
-/// The settings for joining a cluster whose own are unknown. They do not compact, because a
-/// leader's retention applies to the history of all members.
-pub(crate) fn for_joining() -> String {
-    let dropped = ["auto-compaction-mode", "auto-compaction-retention"];
-    edited(SETTINGS, &dropped.map(|key| (key, None)))
-}
-
 /// Writes the text of a member's file.
 pub(crate) fn text(name: &str, host: &Host, cluster: &InitialCluster) -> String {
     let mut entries = vec![("name", Some(name.to_owned()))];

@@ -138,6 +138,24 @@ pub enum Error {
     /// There is no configuration from which to take the endpoints.
     #[error("{} has no member's directory, so the endpoints are unknown; copy one back from its host", .0.display())]
     NoEndpoints(PathBuf),
+    /// Members or profiles that a command must not skip have no directory.
+    #[error(
+        "the directories of {names} are missing, so nothing was changed; copy them back from their hosts. For one that is \
+         no longer in use, run `mkdir -p {}/NAME`",
+        removed.display()
+    )]
+    MissingHolders {
+        /// Their names.
+        names: String,
+        /// The directory of those that have left.
+        removed: PathBuf,
+    },
+    /// There is no configuration from which a new member could get the cluster's settings.
+    #[error(
+        "{} has no member's keystead.yaml, so the cluster's settings are unknown; copy one back from its host",
+        .0.display()
+    )]
+    NoSettings(PathBuf),
     /// A name to revoke is unknown.
     #[error("{0:?} is neither a member nor a user, and has no directory; nothing was revoked")]
     NoHolder(String),

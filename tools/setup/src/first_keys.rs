@@ -58,6 +58,11 @@ impl FirstKeys {
         Ok(first.map(|generation| generation != holder.generation))
     }
 
+    /// The names of all holders on record.
+    pub(crate) fn names(&self) -> Result<Vec<String>> {
+        Ok(self.read()?.into_keys().collect())
+    }
+
     /// A line that was damaged only makes its holder unknown.
     fn read(&self) -> Result<BTreeMap<String, u64>> {
         if !files::exists(&self.0)? {

@@ -11,7 +11,7 @@
 //!   dr/          like admin/, with the endpoints of a standby     one for each further site
 //!   dr-1/        like m1/, and site                               with a standby, every member also has
 //!                                                                 replication.crt and replication.key
-//!   removed/     the directories of members that were replaced
+//!   removed/     the directories of members and users that have left
 //! ```
 //!
 //! These files are the only state of this crate. It accesses the cluster through the public API,
@@ -30,6 +30,7 @@ mod membership;
 mod relocation;
 mod renewal;
 mod revocation;
+mod roster;
 mod rotation;
 mod sites;
 mod standby;

@@ -14,6 +14,7 @@ use crate::configuration::{self, Configuration, InitialCluster};
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::{Host, REMOVED, checked_name};
+use crate::sites::linked_members;
 use crate::standby::Changed;
 
 /// How long a change is repeated while the cluster calls itself unhealthy. It does so for 5 s after
@@ -87,10 +88,15 @@ impl ClusterDir {
             .into_iter()
             .chain(left)
             .find_map(|it| it.dir.as_ref());
-        let settings = model.map_or_else(configuration::for_joining, |(_, it)| it.settings.clone());
+        let (model, configuration) = model.ok_or_else(|| Error::NoSettings(self.path.clone()))?;
+        let settings = configuration.settings.clone();
         if let Some(primary) = &joining.primary {
             // Only a primary responds to this.
-            primary.users().await?;
+            let mut linked = linked_members(primary).await?;
+            // The members of this site are known without their directories. Those of the others
+            // must stay in all configurations.
+            linked.retain(|name| !old.iter().chain(&others).any(|it| it.name() == *name));
+            self.require(linked)?;
         }
 
         if let Some(old) = old.as_ref().and_then(|old| old.listed.as_ref()) {
@@ -112,8 +118,7 @@ impl ClusterDir {
 
         let members = self.known(&site, client.members().await?.members)?;
         let (cluster, endpoints) = describe(&members, &new, settings);
-        let model = model.map(|(dir, _)| dir.as_path());
-        let contents = self.member(&new, generation, &cluster, model, validity)?;
+        let contents = self.member(&new, generation, &cluster, Some(model), validity)?;
         self.update_profiles(&site, &old_urls, &endpoints)?;
         let mut updated = Vec::new();
         for dir in others.iter().filter_map(Known::path) {
@@ -123,6 +128,8 @@ impl ClusterDir {
         }
         if let Some(dir) = old_dir {
             self.put_away(dir)?;
+        } else if let Some(old) = &old {
+            self.record_departure(&old.name())?;
         }
         self.first_keys().record(&new.name, generation)?;
         files::create_private_dir(&new.dir, &contents)?;
@@ -135,7 +142,6 @@ impl ClusterDir {
         Ok(Changed {
             added: vec![new],
             updated,
-            has_default_settings: model.is_none(),
         })
     }
 

@@ -60,7 +60,7 @@ impl ClusterDir {
     /// new: repeat the call.
     pub fn renew(mut self, renewal: &Renewal) -> Result<Vec<PathBuf>> {
         let dirs = match &renewal.names[..] {
-            [] => self.holders()?,
+            [] => self.require_all_holders().and_then(|()| self.holders())?,
             names => names.iter().map(|name| self.path.join(name)).collect(),
         };
         self.clients = self.clients.renewed()?;

@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
-use keystead_tls::{CaKind, Revocation, Revocations};
+use keystead_tls::{CaKind, Revocation, Revocations, replication_user};
 
 use crate::ca::holder;
 use crate::cluster_dir::{ClusterDir, REPLICATION_CERTIFICATE, ROOT};
@@ -16,6 +16,7 @@ use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
 use crate::host::{ADMIN, AUTHORITY, REMOVED, checked_name};
 use crate::renewal::{Renewal, holder_in};
+use crate::sites::linked_members;
 
 /// The copy, with one revocation on each line.
 const RECORD: &str = "revocations";
@@ -83,6 +84,13 @@ impl ClusterDir {
                             .await?
                     }
                 });
+            } else if which == Revoked::All
+                && !files::exists(&self.path.join(name))?
+                && linked_members(client).await?.contains(name)
+            {
+                let user = replication_user(name);
+                let all = self.of_all_certificates(client, CaKind::Clients, &user, None);
+                revocations.push(all.await?);
             }
         }
         let earlier = stored(client).await?;

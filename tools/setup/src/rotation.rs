@@ -43,9 +43,10 @@ impl ClusterDir {
     /// Performs one step. Returns the directories whose `.crt` files must be copied.
     ///
     /// # Errors
-    /// After [`Error::RotationOrder`] nothing has changed. After an error in writing, repeat the
-    /// step.
+    /// After [`Error::RotationOrder`] and [`Error::MissingHolders`] nothing has changed. After an
+    /// error in writing, repeat the step.
     pub fn rotate(self, step: RotationStep) -> Result<Vec<PathBuf>> {
+        self.require_all_holders()?;
         let cas = self.ca_files();
         match step {
             RotationStep::Prepare => self.prepare(&cas)?,

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Kind, profile};
-use keystead_tls::{CaKind, Revocation, replication_user};
+use keystead_tls::{CaKind, REPLICATION_USER_PREFIX, Revocation, replication_user};
 
 use crate::ca::{Subject, Usage};
 use crate::cluster_dir::{CLIENT_CA, ClusterDir, REPLICATION_CERTIFICATE, ROOT, name_of};
@@ -134,7 +134,9 @@ impl ClusterDir {
     /// Revokes all certificates of a member that has left its cluster. Returns the first generation
     /// that stays valid.
     pub(crate) async fn revoke_member(&self, primary: &Client, name: &str) -> Result<u64> {
-        if is_linked(&self.path.join(name))? {
+        if is_linked(&self.path.join(name))?
+            || linked_members(primary).await?.iter().any(|it| it == name)
+        {
             self.delete_replication_user(primary, name).await?;
         }
         let earlier = self.of_all_certificates(primary, CaKind::Members, name, None);
@@ -196,4 +198,17 @@ pub(crate) fn source_entries(endpoints: &[String]) -> [Entry; 4] {
         ("standby-cert", value(REPLICATION_CERTIFICATE)),
         ("standby-key", value(REPLICATION_KEY)),
     ]
+}
+
+/// The members that have a user for calling the other sites, whether or not they have a directory.
+pub(crate) async fn linked_members(primary: &Client) -> Result<Vec<String>> {
+    let mut members = Vec::new();
+    for user in primary.users().await?.users {
+        if let Some(member) = user.strip_prefix(REPLICATION_USER_PREFIX)
+            && primary.user(&user).await?.roles.iter().any(|it| it == ROOT)
+        {
+            members.push(member.to_owned());
+        }
+    }
+    Ok(members)
 }

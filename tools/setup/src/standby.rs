@@ -11,7 +11,7 @@ use crate::configuration::{self, Configuration, InitialCluster};
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::{ADMIN, Host, checked_name};
-use crate::sites::{is_linked, source_entries};
+use crate::sites::{is_linked, linked_members, source_entries};
 
 /// A standby that is to be created.
 pub struct NewSite {
@@ -32,8 +32,6 @@ pub struct Changed {
     pub added: Vec<NewMember>,
     /// The directories of the other members whose files have changed.
     pub updated: Vec<PathBuf>,
-    /// Whether the added member has default settings, because there was no configuration to copy.
-    pub has_default_settings: bool,
 }
 
 impl ClusterDir {
@@ -61,7 +59,7 @@ impl ClusterDir {
             }
         }
         // Only a primary responds to this.
-        primary.users().await?;
+        self.require(linked_members(primary).await?)?;
 
         let (model, configuration) = old.first().unwrap_or(&others[0]);
         let mut entries = Vec::from(source_entries(&self.endpoints_except(name)?));
@@ -101,11 +99,7 @@ impl ClusterDir {
         }
         let mut updated = self.link_sites(primary, validity).await?;
         updated.retain(|dir| !added.iter().any(|it| it.dir == *dir));
-        Ok(Changed {
-            added,
-            updated,
-            has_default_settings: false,
-        })
+        Ok(Changed { added, updated })
     }
 
     /// Revokes the members of a site, and removes it from the profiles and from the other sites.
@@ -123,6 +117,7 @@ impl ClusterDir {
         if old.is_empty() {
             return Err(Error::NoSite(name.to_owned()));
         }
+        self.require(linked_members(primary).await?)?;
         for (dir, _) in &old {
             self.revoke_member(primary, &name_of(dir)).await?;
         }
@@ -143,6 +138,7 @@ impl ClusterDir {
 
     /// The members of a site, and those of the other sites, of which there is at least one.
     fn members_by_site(&self, site: &str) -> Result<(Members, Members)> {
+        self.require(self.listed_members(site)?)?;
         let (own, others): (Members, Members) = self
             .members()?
             .into_iter()

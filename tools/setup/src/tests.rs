@@ -242,6 +242,45 @@ fn the_steps_of_a_rotation_can_be_repeated_but_not_skipped() {
 }
 
 #[test]
+fn nothing_is_renewed_or_rotated_without_a_member_or_profile_that_is_on_record() {
+    for (name, has_first_keys) in [
+        ("m3", true),
+        ("m3", false),
+        ("admin", true),
+        ("worker", true),
+    ] {
+        let (dir, host) = (cluster(), tempfile::tempdir().expect("a directory"));
+        let open = || ClusterDir::open(dir.path()).expect("a cluster");
+        match name {
+            "worker" => open().first_keys().record(name, 1).expect("recorded"),
+            name => fs::rename(dir.path().join(name), host.path().join(name)).expect("moved"),
+        }
+        if !has_first_keys {
+            fs::remove_file(dir.path().join("authority/first-keys")).expect("removed");
+        }
+        let before = contents(&dir);
+        let steps = [
+            RotationStep::Prepare,
+            RotationStep::Switch,
+            RotationStep::Finish,
+        ];
+        let rotated = steps.map(|step| open().rotate(step));
+        for result in rotated.into_iter().chain([renew(&dir, &[], None)]) {
+            let is_named =
+                matches!(&result, Err(Error::MissingHolders { names, .. }) if names == name);
+            assert!(is_named, "{name}: {result:?}");
+        }
+        assert_eq!(contents(&dir), before);
+
+        renew(&dir, &["m1"], None).expect("it needs no other directory");
+        fs::create_dir_all(dir.path().join("removed").join(name)).expect("created");
+        for step in steps {
+            open().rotate(step).expect("it has left");
+        }
+    }
+}
+
+#[test]
 fn renewals_and_rotations_keep_the_other_cas_of_a_bundle() {
     use RotationStep::{Finish, Prepare, Switch};
     let (dir, other) = (cluster(), cluster());

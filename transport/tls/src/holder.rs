@@ -6,9 +6,12 @@
 
 use crate::x509::Certificate;
 
+/// What precedes a member's name in that of its [`replication_user`].
+pub const REPLICATION_USER_PREFIX: &str = "replication-";
+
 /// The user as which a member connects to the other sites.
 pub fn replication_user(member: &str) -> String {
-    format!("replication-{member}")
+    format!("{REPLICATION_USER_PREFIX}{member}")
 }
 
 /// One of the two CAs of a cluster.

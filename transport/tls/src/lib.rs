@@ -73,7 +73,7 @@ pub use handshake_error::{is_plain_text, is_refused_certificate};
 #[cfg(all(unix, feature = "server"))]
 pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket, Turn};
 #[cfg(feature = "client")]
-pub use holder::{CaKind, CaName, Holder, replication_user};
+pub use holder::{CaKind, CaName, Holder, REPLICATION_USER_PREFIX, replication_user};
 #[cfg(feature = "client")]
 pub use protocol::{CipherSuite, Protocols, Version};
 pub use redact::{REDACTED, redact};

@@ -11,8 +11,8 @@ use clap::{Subcommand, ValueEnum};
 use keystead_client::relay::client_among;
 use keystead_client::{Access, Client, ConnectOptions, KeyRange, Permission};
 use keystead_setup::{
-    CONFIGURATION, Changed, ClusterDir, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked,
-    RotationStep, certificates,
+    Changed, ClusterDir, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked, RotationStep,
+    certificates,
 };
 use keystead_status::{Role, Status, split_brain};
 use serde_json::json;
@@ -377,13 +377,6 @@ async fn add_member(
     if let Some(old) = replaced.filter(|_| !can_revoke) {
         report(&format!(
             "Warning: the certificate of {old} stays valid, because a standby cannot store a revocation."
-        ));
-    }
-    if changed.has_default_settings {
-        report(&format!(
-            "Warning: {} has no member's {CONFIGURATION} to copy, so the new member has default settings and does not compact. \
-             Before you start it, add the other members' settings, such as `auto-compaction-retention`.",
-            quoted(path)
         ));
     }
     let names = changed.added.iter().map(|it| it.name.as_str());
