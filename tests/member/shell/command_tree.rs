@@ -115,10 +115,7 @@ impl Scene {
                 json!({"prefix": "", "keys": {format!("i{HOSTILE}"): HOSTILE}}).to_string(),
             ),
             ("services.yaml", "services: []".to_owned()),
-            (
-                "template",
-                "{{ keys('key') | items | first | last }}".to_owned(),
-            ),
+            ("template", format!("{{{{ key('key{HOSTILE}') }}}}")),
         ] {
             fs::write(server.directory().join(name), text).expect("a file");
         }
