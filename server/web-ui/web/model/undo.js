@@ -11,7 +11,7 @@ import { Pager } from "../api/pager.js";
 /**
  * @typedef {object} Step
  * @property {Bytes} key
- * @property {"create" | "update" | "delete" | "later" | "leased" | "work"} action The last three leave the key as it is.
+ * @property {"create" | "update" | "delete" | "later" | "leased" | "work"} action The last three change nothing.
  * @property {Bytes | undefined} value What the key was before the revision.
  * @property {bigint} modRevision What it has now; 0 if it does not exist.
  * @property {bigint} lease What it has now.
