@@ -67,6 +67,13 @@ impl Row {
         self.payload.len() + self.stamp.len() + ROW_OVERHEAD_BYTES
     }
 
+    /// The size of the row's stored value.
+    pub(crate) fn stored_bytes(&self) -> usize {
+        let previous_bytes = self.previous.map_or(0, |_| REVISION_BYTES);
+        let stamp_bytes = usize::from(!self.stamp.is_empty()) + self.stamp.len();
+        HEADER_BYTES + previous_bytes + stamp_bytes + self.payload.len()
+    }
+
     /// Encodes what precedes the payload in the row's stored value into `out`, which is cleared
     /// first. Returns the row's checksum.
     pub(crate) fn encode_header(&self, out: &mut Vec<u8>) -> u32 {
@@ -236,6 +243,7 @@ mod tests {
             let row = Row { stamp: Stamp::new(&stamp), ..row(main, before, tombstone, &payload) };
             prop_assert_eq!(&row.stamp[..], &stamp[..]);
             let stored = stored(&row);
+            prop_assert_eq!(row.stored_bytes(), stored.len());
             prop_assert_eq!(Row::decode(row.revision, &stored), Ok(row));
         }
 

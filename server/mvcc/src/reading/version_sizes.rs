@@ -16,7 +16,7 @@ use crate::lmdb::read_ahead::{self, has_waited};
 pub struct VersionSize<'a> {
     /// The key.
     pub key: &'a [u8],
-    /// The size of its row, without the unused part of its pages.
+    /// The stored size of its row, also before its flush, without the unused part of its pages.
     pub bytes: u64,
     /// False for earlier versions and tombstones, which a compaction would remove.
     pub is_current: bool,
@@ -47,7 +47,7 @@ impl Store {
             let next =
                 index.walk_versions(&start, end, readable, self.0.keys_per_lock(), &mut found);
             let recent = found.iter().map(|it| state.recent_rows.get(it.revision));
-            let recent = Vec::from_iter(recent.map(|row| row.map(|row| row.payload.len())));
+            let recent = Vec::from_iter(recent.map(|row| row.map(|row| row.stored_bytes())));
             let snapshot = state.env.snapshot()?;
             drop(state);
             if has_waited() {

@@ -44,6 +44,14 @@ fn each_version_counts_once_in_memory_and_on_disk_until_it_is_compacted() {
     let ended = harness.store.version_sizes(b"", b"\0", |_| {}, || false);
     assert!(!ended.expect("the store is readable"));
 
+    harness.flush(0);
+    let mut harness = harness.crash();
+    assert_eq!(
+        measure(&harness, b"", b"\0"),
+        all,
+        "a restart changes no size"
+    );
+
     // `hot` has the revisions 4 to 703.
     harness.compact_entry(694);
     let left = measure(&harness, b"", b"\0");
