@@ -40,6 +40,8 @@ pub const MIN_BYTES: usize = 16 << 20;
 pub(crate) const SMALL_RESPONSE_BYTES: usize = 32 << 10;
 /// How often a gRPC response is in memory while it is built: as rows and as a message.
 pub(crate) const GRPC_COPIES: usize = 2;
+/// How often a response is in memory on its way to JSON. The text of a short key takes most of that.
+pub(crate) const JSON_COPIES: usize = 8;
 
 /// What a member needs beside the budget and the index: its code, recent and unflushed rows, and
 /// the log's buffers.

@@ -18,7 +18,7 @@ use keystead_state::Refusal;
 use super::backlog::Backlog;
 use super::grpc::{self, Closed, Incoming, Metadata, Outgoing, PREFIX_BYTES};
 use super::request_budget::Gate;
-use crate::budget::{GRPC_COPIES, SMALL_RESPONSE_BYTES, Share};
+use crate::budget::{GRPC_COPIES, JSON_COPIES, SMALL_RESPONSE_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::CallMeter;
 use crate::threads::task::spawn_local;
@@ -26,10 +26,6 @@ use crate::top::ConnectionLoad;
 
 /// What an unsent response costs in addition to its bytes, for its stream, headers and task.
 const RESPONSE_OVERHEAD_BYTES: usize = 1 << 10;
-
-/// How often a response is in memory on its way to JSON. The decoded form of a short key takes most
-/// of that.
-const JSON_COPIES: usize = 8;
 
 /// A call that has no response yet.
 pub struct Call {

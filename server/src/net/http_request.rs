@@ -66,8 +66,8 @@ pub enum ResponseBody {
 pub struct WebSocketCall {
     /// The largest message that the client may send.
     pub max_message_bytes: usize,
-    /// Takes the client's messages and returns the response. Each of its chunks must be one line of
-    /// text.
+    /// Takes the client's messages and returns the response. If that is a stream, it must be lines of
+    /// text, and no chunk may continue after a newline.
     pub start: Box<dyn FnOnce(RequestBody) -> LocalBoxFuture<'static, ResponseBody>>,
 }
 

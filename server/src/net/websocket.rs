@@ -1,5 +1,5 @@
 //! Serves a connection after its upgrade to WebSocket, with `tungstenite`. The client's messages
-//! become the lines of a request's body, and each chunk of the response becomes one message. The
+//! become the lines of a request's body, and each line of the response becomes one message. The
 //! [`Handler`](super::Handler) has checked the handshake.
 
 use std::future::poll_fn;
@@ -16,7 +16,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -41,7 +42,7 @@ pub(super) async fn serve(upgraded: Upgraded, call: WebSocketCall) -> Result<(),
     let mut socket =
         Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
     let (requests, lines) = mpsc::channel(1);
-    let responses = once((call.start)(RequestBody::WebSocket(lines))).flat_map(chunks);
+    let responses = once((call.start)(RequestBody::WebSocket(lines))).flat_map(frames);
     let relayed = relay(&mut socket, requests, responses).await;
     let code = match &relayed {
         Ok(()) => CloseCode::Normal,
@@ -61,7 +62,7 @@ pub(super) async fn serve(upgraded: Upgraded, call: WebSocketCall) -> Result<(),
 async fn relay(
     socket: &mut Socket,
     requests: mpsc::Sender<Bytes>,
-    responses: impl Stream<Item = Bytes>,
+    responses: impl Stream<Item = Frame>,
 ) -> Result<(), Error> {
     let mut responses = pin!(responses);
     let mut waiting = None;
@@ -80,19 +81,25 @@ async fn relay(
                     room.send(line.into());
                 }
             }
-            line = responses.next() => {
-                let Some(line) = line else { return Ok(()) };
-                let text = line.slice_ref(line.trim_ascii_end()).try_into()?;
-                socket.send(Message::Text(text)).await?;
+            frame = responses.next() => {
+                let Some(frame) = frame else { return Ok(()) };
+                socket.send(Message::Frame(frame)).await?;
             }
         }
     }
 }
 
-fn chunks(body: ResponseBody) -> impl Stream<Item = Bytes> {
-    unfold(body, |mut body| async move {
-        let Ok(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await?;
-        Some((frame.into_data().ok()?, body))
+/// A line that comes in several chunks becomes a fragmented message.
+fn frames(body: ResponseBody) -> impl Stream<Item = Frame> {
+    unfold((body, Data::Text), |(mut body, kind)| async move {
+        let is_whole = matches!(body, ResponseBody::Whole(_));
+        let Ok(chunk) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await?;
+        let chunk = chunk.into_data().ok()?;
+        let is_final = is_whole || chunk.ends_with(b"\n");
+        let text = chunk.slice_ref(chunk.trim_ascii_end());
+        let frame = Frame::message(text, OpCode::Data(kind), is_final);
+        let next_kind = if is_final { Data::Text } else { Data::Continue };
+        Some((frame, (body, next_kind)))
     })
 }
 

@@ -241,3 +241,29 @@ async fn foreign_pages_and_large_messages_are_refused_and_idle_sockets_end_with_
     s.server().terminate();
     assert!(s.server().log().contains(r#""msg":"stopped""#));
 }
+
+#[tokio::test]
+async fn a_document_that_is_sent_in_pieces_is_one_message() {
+    let server = Server::start(Kind::Keystead, &["--memory-budget-bytes=16777216"], &[]).await;
+    let s = &mut Session::new(server.expect("only etcd may be missing"));
+    let (address, long) = (s.server().address(), "A".repeat(1_400_000));
+    for start in ["YTEx", "YTIy", "YTMz"] {
+        post(
+            address,
+            "/v3/kv/put",
+            &format!(r#"{{"key":"{start}{long}"}}"#),
+        )
+        .await;
+    }
+    let range = r#"{"key":"YQ==","range_end":"Yg=="}"#;
+    let mut watch = open(s, "/v3/watch", &[]).await;
+    watch.send(format!(r#"{{"create_request":{range}}}"#)).await;
+    assert!(watch.document().await.contains("created"));
+    post(address, "/v3/kv/deleterange", range).await;
+    post(address, "/v3/kv/put", r#"{"key":"YQ=="}"#).await;
+
+    let deletion = watch.document().await;
+    assert!(deletion.starts_with(r#"{"result":"#));
+    assert_eq!(deletion.matches("DELETE").count(), 3);
+    assert!(watch.document().await.contains("YQ=="));
+}

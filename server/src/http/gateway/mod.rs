@@ -15,6 +15,7 @@ pub(super) use keystead_json::handshake::is_handshake;
 use keystead_json::{describe, status};
 
 use super::{FindRpc, HttpResponse, JSON};
+use crate::budget::JSON_COPIES;
 use crate::error::{Code, GrpcStatus};
 use crate::net::{HttpRequest, ResponseBody};
 use crate::rpc::Rpc;
@@ -90,10 +91,14 @@ async fn call(
     };
     if is_stream {
         let exchange = exchange.within(headers::time_limit(&request.head.headers));
-        return Ok(stream::respond(exchange, method.output()).await);
+        let one_chunk_bytes = request
+            .services
+            .budget()
+            .largest_response_bytes(JSON_COPIES);
+        return Ok(stream::respond(exchange, method.output(), one_chunk_bytes).await);
     }
     let message = exchange.only().await?;
-    let document = translate::to_json(method.output(), message, "", "").await?;
+    let document = translate::to_json(method.output(), message).await?;
     Ok(success(ResponseBody::Whole(document)))
 }
 

@@ -14,7 +14,8 @@ use prost_reflect::MessageDescriptor;
 use tokio::time::{Sleep, sleep};
 
 use super::body::Documents;
-use super::{HttpResponse, success, translate};
+use super::translate::Line;
+use super::{HttpResponse, success};
 use crate::budget::Share;
 use crate::error::{Code, GrpcStatus};
 use crate::net::{Received, Requests, ResponseBody, Responses};
@@ -126,27 +127,33 @@ impl Exchange {
 struct Lines {
     exchange: Exchange,
     kind: MessageDescriptor,
-    /// The first message, which arrived before the HTTP response started.
-    first: Option<Received>,
+    one_chunk_bytes: usize,
+    /// The message that is being sent.
+    line: Option<Line>,
 }
 
 /// Responds with one line for each message. It waits for the first message before it sends the HTTP
 /// status, so that a call that fails at once gets the status of its error.
-pub(super) async fn respond(mut exchange: Exchange, kind: MessageDescriptor) -> HttpResponse {
+pub(super) async fn respond(
+    mut exchange: Exchange,
+    kind: MessageDescriptor,
+    one_chunk_bytes: usize,
+) -> HttpResponse {
     let first = match exchange.next().await {
-        Ok(Some(first)) => Some(first),
+        Ok(Some(first)) => Line::new(kind.clone(), first, one_chunk_bytes),
         Ok(None) => return Response::new("".into()),
         Err(status) => return refuse_stream(status.code, &status.message).map(Into::into),
     };
     let lines = Lines {
         exchange,
         kind,
-        first,
+        one_chunk_bytes,
+        line: Some(first),
     };
     let lines = unfold(Some(lines), |lines| async move {
         let mut lines = lines?;
         match lines.next().await {
-            Ok(line) => line.map(|line| (line, Some(lines))),
+            Ok(piece) => piece.map(|piece| (piece, Some(lines))),
             Err(status) => Some((last_line(status.code, &status.message).into(), None)),
         }
     });
@@ -155,15 +162,15 @@ pub(super) async fn respond(mut exchange: Exchange, kind: MessageDescriptor) -> 
 
 impl Lines {
     async fn next(&mut self) -> Result<Option<Bytes>, GrpcStatus> {
-        let message = match self.first.take() {
-            Some(first) => first,
+        let line = match self.line.take() {
+            Some(line) => line,
             None => match self.exchange.next().await? {
-                Some(message) => message,
+                Some(message) => Line::new(self.kind.clone(), message, self.one_chunk_bytes),
                 None => return Ok(None),
             },
         };
-        translate::to_json(self.kind.clone(), message, "{\"result\":", "}\n")
-            .await
-            .map(Some)
+        let (piece, rest) = line.next_piece().await?;
+        self.line = rest;
+        Ok(Some(piece))
     }
 }

@@ -6,21 +6,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_json::read::{self, Unreadable};
-use keystead_json::write;
+use keystead_json::write::{self, Pieces};
 use keystead_state::{Refusal, nesting};
 use prost_reflect::MessageDescriptor;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
+use crate::budget::Share;
 use crate::error::{Code, GrpcStatus};
 use crate::net::Received;
 
 /// The largest message that is converted on the shard's thread. This takes about a millisecond.
 const INLINE_BYTES: usize = 64 << 10;
 
+/// A message that is too large for one chunk is converted and sent in pieces of about this size.
+const PIECE_BYTES: usize = 256 << 10;
+
 thread_local! {
-    /// A shard converts one large message at a time, because the decoded form can take twenty times
-    /// its size.
+    /// A shard converts one large message at a time, because that takes memory outside the budget.
     static PERMIT: Arc<Semaphore> = Arc::new(Semaphore::new(1));
 }
 
@@ -40,31 +43,76 @@ pub(super) async fn from_json(kind: MessageDescriptor, body: Bytes) -> Result<By
     })
 }
 
-/// Converts a message to JSON, between the texts `before` and `after`.
+/// Converts the response of a unary call to JSON.
 ///
 /// # Errors
 /// The message cannot be decoded.
 pub(super) async fn to_json(
     kind: MessageDescriptor,
     Received { message, memory }: Received,
-    before: &'static str,
-    after: &'static str,
 ) -> Result<Bytes, GrpcStatus> {
     let length = message.len();
     let text = run(length, move || {
-        let mut text = Vec::with_capacity(2 * length + before.len() + after.len());
-        text.extend_from_slice(before.as_bytes());
+        let mut text = Vec::with_capacity(2 * length);
         write::message(kind, message, &mut text)?;
-        text.extend_from_slice(after.as_bytes());
-        Ok(match memory {
-            Some(memory) => {
-                text.shrink_to_fit();
-                memory.attach(text.into())
-            }
-            None => text.into(),
-        })
+        Ok(counted(text, memory))
     });
     text.await?.map_err(|error| GrpcStatus::undecodable(&error))
+}
+
+/// A message of a stream, which becomes one line of JSON.
+pub(super) struct Line {
+    pieces: Pieces,
+    length: usize,
+    piece_bytes: usize,
+    /// The start of the next piece.
+    text: Vec<u8>,
+    memory: Option<Share>,
+}
+
+impl Line {
+    /// A message up to `one_chunk_bytes` stays in one piece, because some clients parse each chunk of
+    /// the response by itself.
+    pub(super) fn new(kind: MessageDescriptor, received: Received, one_chunk_bytes: usize) -> Self {
+        let (length, mut memory) = (received.message.len(), received.memory);
+        let is_split = length > one_chunk_bytes;
+        if let Some(memory) = memory.as_mut().filter(|_| is_split) {
+            memory.resize(length + 2 * PIECE_BYTES);
+        }
+        Self {
+            pieces: Pieces::new(kind, received.message),
+            length,
+            piece_bytes: if is_split { PIECE_BYTES } else { usize::MAX },
+            text: b"{\"result\":".to_vec(),
+            memory,
+        }
+    }
+
+    /// Returns the next piece, and the rest of the line. Only the last piece ends with a newline.
+    ///
+    /// # Errors
+    /// The message cannot be decoded.
+    pub(super) async fn next_piece(mut self) -> Result<(Bytes, Option<Self>), GrpcStatus> {
+        let piece = run(self.length, move || {
+            let mut text = std::mem::take(&mut self.text);
+            if !self.pieces.write(&mut text, self.piece_bytes)? {
+                return Ok((text.into(), Some(self)));
+            }
+            text.extend_from_slice(b"}\n");
+            Ok((counted(text, self.memory), None))
+        });
+        piece
+            .await?
+            .map_err(|error| GrpcStatus::undecodable(&error))
+    }
+}
+
+fn counted(mut text: Vec<u8>, memory: Option<Share>) -> Bytes {
+    let Some(memory) = memory else {
+        return text.into();
+    };
+    text.shrink_to_fit();
+    memory.attach(text.into())
 }
 
 async fn run<T: Send + 'static>(
