@@ -270,6 +270,7 @@ pub(crate) fn assemble(
         page_cache: PageCache::default(),
         total_bytes: 0.into(),
         in_use_bytes: 0.into(),
+        stranded_bytes: 0.into(),
     });
     let (applied, position) = (durable.applied.clone(), durable.position);
     let checkpoints = Checkpoints::with(cut, rows);
@@ -280,6 +281,7 @@ pub(crate) fn assemble(
             shared,
             durable,
             hashing: None,
+            within_target: None,
             hashed_rows: HashedRows::default(),
             checkpoints,
             copying: Weak::new(),

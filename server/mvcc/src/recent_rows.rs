@@ -6,21 +6,23 @@
 //! evicts a row that is not durable, whatever the limit. Rows are consecutive, except those copied
 //! from a compacted history and after a revision bump.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
+use crate::row_run::Run;
 use crate::{Revision, Row};
 
-/// The queue grows by an eighth, and by at least this many rows. Doubling it could leave as much
+/// The queue grows by an eighth, and by at least this many runs. Doubling it could leave as much
 /// unused memory as the size limit.
-const ROWS_STEP: usize = 1024;
+const RUNS_STEP: usize = 1024;
 
 /// Recent rows by revision. A look-up costs a few array accesses, or a binary search if a gap
-/// follows the row.
+/// follows the row or its revision has packed rows.
 pub(crate) struct RecentRows {
-    rows: VecDeque<Row>,
-    /// For each revision that has rows, how many rows were ever appended before it.
+    runs: VecDeque<Run>,
+    /// For each revision that has rows, how many runs were ever appended before it.
     starts: VecDeque<u64>,
-    /// How many rows were evicted so far.
+    /// How many runs were evicted so far.
     evicted: u64,
     /// All rows from this revision on are in memory.
     first: i64,
@@ -31,9 +33,9 @@ pub(crate) struct RecentRows {
 impl RecentRows {
     /// Creates an empty cache. `next` is the first revision that will be appended.
     pub(crate) fn new(next: i64, bound_bytes: usize) -> Self {
-        let (rows, starts) = (VecDeque::new(), VecDeque::new());
+        let (runs, starts) = (VecDeque::new(), VecDeque::new());
         Self {
-            rows,
+            runs,
             starts,
             evicted: 0,
             first: next,
@@ -48,59 +50,59 @@ impl RecentRows {
     }
 
     /// Appends the rows that follow in the history.
-    pub(crate) fn append(&mut self, rows: &[Row]) {
-        for row in rows {
-            let last = self.rows.back().map(|last| last.revision);
+    pub(crate) fn append(&mut self, runs: &[Run]) {
+        for run in runs {
+            let (last, first) = (self.runs.back().map(Run::last), run.first());
             assert!(
-                last < Some(row.revision) && row.revision.main >= self.first,
+                last < Some(first) && first.main >= self.first,
                 "a row does not follow the last one"
             );
-            if last.is_none_or(|last| last.main < row.revision.main) {
-                self.starts.push_back(self.evicted + self.rows.len() as u64);
+            if last.is_none_or(|last| last.main < first.main) {
+                self.starts.push_back(self.evicted + self.runs.len() as u64);
             }
-            self.bytes += row.cost();
-            if self.rows.len() == self.rows.capacity() {
-                self.rows
-                    .reserve_exact((self.rows.len() / 8).max(ROWS_STEP));
+            self.bytes += run.cost();
+            if self.runs.len() == self.runs.capacity() {
+                self.runs
+                    .reserve_exact((self.runs.len() / 8).max(RUNS_STEP));
             }
-            self.rows.push_back(row.clone());
+            self.runs.push_back(run.clone());
         }
     }
 
     /// The row of `revision`, if it is in memory.
-    pub(crate) fn get(&self, revision: Revision) -> Option<&Row> {
-        let row = self.rows.get(self.position(revision))?;
-        (row.revision == revision).then_some(row)
+    pub(crate) fn get(&self, revision: Revision) -> Option<Cow<'_, Row>> {
+        self.runs.get(self.position(revision))?.get(revision)
     }
 
     /// The rows from `from` on, in order, as far as they are in memory.
-    pub(crate) fn from(&self, from: Revision) -> impl Iterator<Item = &Row> {
-        self.rows.range(self.position(from)..)
+    pub(crate) fn from(&self, from: Revision) -> impl Iterator<Item = Cow<'_, Row>> {
+        let runs = self.runs.range(self.position(from)..);
+        runs.flat_map(move |run| run.rows_from(from))
     }
 
-    /// The index of the first row at or after `revision`.
+    /// The index of the first run with a row at or after `revision`.
     fn position(&self, revision: Revision) -> usize {
         if revision.main < self.first {
             return 0;
         }
         self.position_without_gaps(revision)
-            .unwrap_or_else(|| self.rows.partition_point(|row| row.revision < revision))
+            .unwrap_or_else(|| self.runs.partition_point(|run| run.last() < revision))
     }
 
     /// Counts back from the newest revision, so that old gaps cost nothing.
     fn position_without_gaps(&self, revision: Revision) -> Option<usize> {
-        let newer = usize::try_from(self.rows.back()?.revision.main - revision.main).ok()?;
+        let newer = usize::try_from(self.runs.back()?.first().main - revision.main).ok()?;
         let start = self.starts[self.starts.len().checked_sub(newer + 1)?];
         let position = (start - self.evicted) as usize + revision.sub as usize;
-        (self.rows.get(position)?.revision == revision).then_some(position)
+        (self.runs.get(position)?.first() == revision).then_some(position)
     }
 
-    /// Evicts the oldest durable revisions until the size limit is met or about `max` rows are
-    /// evicted. The caller must drop the returned rows after it has released the lock.
-    pub(crate) fn evict(&mut self, durable: i64, max: usize) -> Vec<Row> {
+    /// Evicts the oldest durable revisions until the size limit is met or about `max` runs are
+    /// evicted. The caller must drop the returned runs after it has released the lock.
+    pub(crate) fn evict(&mut self, durable: i64, max: usize) -> Vec<Run> {
         let mut out = Vec::new();
         while self.bytes > self.bound_bytes
-            && let Some(oldest) = self.rows.front().map(|row| row.revision.main)
+            && let Some(oldest) = self.runs.front().map(|run| run.first().main)
             && oldest <= durable
             && out.len() < max
         {
@@ -110,15 +112,15 @@ impl RecentRows {
         out
     }
 
-    fn evict_first_revision(&mut self, out: &mut Vec<Row>) {
+    fn evict_first_revision(&mut self, out: &mut Vec<Run>) {
         self.starts.pop_front();
         let end = self
             .starts
             .front()
-            .map_or(self.rows.len(), |start| (start - self.evicted) as usize);
-        for row in self.rows.drain(..end) {
-            self.bytes -= row.cost();
-            out.push(row);
+            .map_or(self.runs.len(), |start| (start - self.evicted) as usize);
+        for run in self.runs.drain(..end) {
+            self.bytes -= run.cost();
+            out.push(run);
         }
         self.evicted += end as u64;
     }
@@ -128,15 +130,15 @@ impl RecentRows {
 mod tests {
     use super::*;
 
-    fn row(main: i64, sub: u32) -> Row {
+    fn row(main: i64, sub: u32) -> Run {
         let payload = vec![b'x'; 100].into();
-        Row {
+        Run::One(Row {
             revision: Revision { main, sub },
             previous: None,
             tombstone: false,
             payload,
             stamp: Default::default(),
-        }
+        })
     }
 
     fn recent(bound_bytes: usize) -> RecentRows {

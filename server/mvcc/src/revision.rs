@@ -24,7 +24,7 @@ impl Revision {
     }
 
     /// The smallest revision after this one.
-    pub(crate) const fn next(self) -> Self {
+    pub const fn next(self) -> Self {
         Self {
             main: self.main,
             sub: self.sub + 1,

@@ -40,6 +40,8 @@ pub(crate) struct Shared {
     /// The size of the data file and of its used pages at the last flush.
     pub total_bytes: AtomicU64,
     pub in_use_bytes: AtomicU64,
+    /// See [`Store::stranded_bytes`](crate::Store::stranded_bytes).
+    pub stranded_bytes: AtomicU64,
 }
 
 /// The state that the lock protects.

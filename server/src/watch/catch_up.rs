@@ -7,7 +7,8 @@
 //!
 //! A round has little memory by itself. A watcher whose next revision needs more is stuck: its
 //! stream waits for the budget, and then reads that revision alone, unless another stream has
-//! encoded it meanwhile.
+//! encoded it meanwhile. If even that revision's rows are too many to hold, it is *oversized*, and
+//! is encoded in parts for one watcher at a time (`oversized.rs`).
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -20,9 +21,11 @@ use super::event::key_of;
 use super::history::History;
 use super::hub_state::{Core, Match};
 use super::message::Head;
+use super::oversized::{Encoded, OversizedRead};
 use super::registry::Registry;
-use super::round::{Round, RoundMemory, RoundRead, Stuck};
+use super::round::{Read, Round, RoundMemory, RoundRead, Stuck};
 use super::send_buffer::{HeaderRevision, RowBatch};
+use super::shared_events::Filter;
 
 /// The most revisions that a round reads. etcd has the same limit.
 const ROUND_REVISIONS: i64 = 1000;
@@ -46,6 +49,9 @@ impl<H: History> Core<H> {
     pub(super) fn catch_up(&mut self, stream: u32, cx: &mut Context<'_>) -> Poll<()> {
         if self.streams[stream as usize].reading.is_none() && !self.cancel_compacted(stream) {
             match ready!(self.poll_round_memory(stream, cx)) {
+                Some((revision, round_memory)) if round_memory.is_oversized => {
+                    self.begin_oversized(stream, revision, round_memory)
+                }
                 Some((revision, round_memory)) => {
                     self.begin_paid_round(stream, revision, round_memory)
                 }
@@ -57,8 +63,12 @@ impl<H: History> Core<H> {
         if let Some(reading) = &mut state.reading {
             let round = ready!(Pin::new(reading).poll(cx));
             state.reading = None;
-            if let Ok((round, round_memory)) = round {
-                self.end_round(stream, round, round_memory);
+            match round {
+                Ok((Read::Round(round), memory)) => self.end_round(stream, round, memory),
+                Ok((Read::Oversized(read, encoded), Some(memory))) => {
+                    self.end_oversized(stream, memory.slot, &read, encoded)
+                }
+                Ok((Read::Oversized(..), None)) | Err(_) => {}
             }
         }
 
@@ -91,6 +101,7 @@ impl<H: History> Core<H> {
                 RoundMemory {
                     slot,
                     allowed_bytes,
+                    is_oversized: stuck.is_oversized || stuck.revision == self.oversized_revision,
                     _memory,
                 },
             )
@@ -103,22 +114,76 @@ impl<H: History> Core<H> {
             with_previous.insert(self.registry.range(round_memory.slot), 0);
         }
 
-        // The last attempt reads rows of any size. The member has held them before, when it applied
-        // them.
-        let is_last = round_memory.allowed_bytes == self.limits.previous_bytes;
         let read = RoundRead {
             from: revision,
             upto: revision,
             with_previous,
             send_buffer_bytes: self.limits.send_buffer_bytes,
-            rows_bytes: if is_last {
-                usize::MAX
-            } else {
-                round_memory.allowed_bytes
-            },
+            rows_bytes: round_memory.allowed_bytes.min(self.limits.revision_bytes),
             previous_bytes: round_memory.allowed_bytes,
         };
         self.read_round(stream, read, Some(round_memory));
+    }
+
+    fn begin_oversized(&mut self, stream: u32, revision: i64, round_memory: RoundMemory) {
+        // The last attempt encodes events of any size. The limit of a deletion covers them.
+        let is_last = round_memory.allowed_bytes == self.limits.previous_bytes;
+        let read = OversizedRead {
+            revision,
+            filter: self.filter_of(round_memory.slot),
+            with_previous: self.watchers[round_memory.slot as usize].prev_kv,
+            allowed_bytes: (!is_last).then_some(2 * round_memory.allowed_bytes),
+            previous_bytes: self.limits.previous_bytes,
+            shared: self.shared.clone(),
+        };
+        let (sender, reading) = oneshot::channel();
+        self.streams[stream as usize].reading = Some(reading);
+        self.history.later(Box::new(move |history| {
+            if !sender.is_closed() {
+                let encoded = read.run(history);
+                let read = Read::Oversized(read, encoded);
+                sender.send((read, Some(round_memory))).ok();
+            }
+        }));
+    }
+
+    fn end_oversized(
+        &mut self,
+        stream: u32,
+        slot: u32,
+        read: &OversizedRead,
+        encoded: Result<Encoded, ReadError>,
+    ) {
+        // Another watcher may have taken the slot during the read.
+        let revision = read.revision;
+        if !self.streams[stream as usize]
+            .behind
+            .contains(&(revision, slot))
+            || self.filter_of(slot) != read.filter
+            || self.watchers[slot as usize].prev_kv != read.with_previous
+        {
+            return;
+        }
+        match encoded {
+            Ok(Encoded::Block(block)) => {
+                self.deliver_block(slot, revision, &block);
+                self.move_cursor(slot, revision + 1);
+            }
+            Ok(Encoded::Lacking(bytes)) => self.wait_for_memory(slot, bytes.div_ceil(2), true),
+            Ok(Encoded::TooLarge) => self.cancel_too_large(stream, slot),
+            // The next round cancels the watcher.
+            Err(ReadError::Compacted) => {}
+            Err(error) => self.cancel_unreadable(stream, revision, &error),
+        }
+    }
+
+    fn filter_of(&self, slot: u32) -> Filter {
+        let watcher = &self.watchers[slot as usize];
+        Filter {
+            range: self.registry.range(slot).clone(),
+            no_put: watcher.no_put,
+            no_delete: watcher.no_delete,
+        }
     }
 
     fn begin_round(&mut self, stream: u32) {
@@ -139,7 +204,7 @@ impl<H: History> Core<H> {
             upto,
             with_previous,
             send_buffer_bytes: self.limits.send_buffer_bytes,
-            rows_bytes: UNPAID_BYTES,
+            rows_bytes: UNPAID_BYTES.min(self.limits.revision_bytes),
             previous_bytes: UNPAID_BYTES,
         };
         self.read_round(stream, read, None);
@@ -154,7 +219,9 @@ impl<H: History> Core<H> {
         self.streams[stream as usize].reading = Some(reading);
         self.history.later(Box::new(move |history| {
             if !sender.is_closed() {
-                sender.send((read.run(history), round_memory)).ok();
+                sender
+                    .send((Read::Round(read.run(history)), round_memory))
+                    .ok();
             }
         }));
     }
@@ -175,26 +242,42 @@ impl<H: History> Core<H> {
 
         let tried = round_memory.filter(|round_memory| round_memory.slot == slot);
         let tried_bytes = tried.map_or(0, |round_memory| round_memory.allowed_bytes);
-        if tried_bytes == self.limits.previous_bytes {
-            self.shared.pool().count_refusal();
-            tracing::warn!(
-                error = TOO_LARGE,
-                "cancelled a watcher that exceeds a memory limit"
-            );
-            return self.cancel_for(stream, slot, TOO_LARGE);
+        let limit_bytes = self.limits.previous_bytes;
+        if matches!(round.rows, Ok(None))
+            && tried_bytes >= limit_bytes.min(self.limits.revision_bytes)
+        {
+            self.oversized_revision = round.from;
+            return self.wait_for_memory(slot, 0, true);
+        }
+        if tried_bytes == limit_bytes {
+            return self.cancel_too_large(stream, slot);
         }
 
         let estimated_bytes = round.missing_bytes.saturating_add(round.missing_bytes / 8);
-        let wanted_bytes = estimated_bytes.max(2 * tried_bytes).max(FIRST_PAID_BYTES);
+        self.wait_for_memory(slot, estimated_bytes.max(2 * tried_bytes), false);
+    }
+
+    fn wait_for_memory(&mut self, slot: u32, wanted_bytes: usize, is_oversized: bool) {
+        let wanted_bytes = wanted_bytes.max(FIRST_PAID_BYTES);
         let allowed_bytes = wanted_bytes.min(self.limits.previous_bytes);
-        let revision = self.watchers[slot as usize].cursor;
-        self.streams[stream as usize].stuck = Some(Stuck {
+        let watcher = &self.watchers[slot as usize];
+        self.streams[watcher.stream as usize].stuck = Some(Stuck {
             slot,
-            revision,
+            revision: watcher.cursor,
             allowed_bytes,
+            is_oversized,
             // The events are in memory twice: as they were read, and encoded.
-            memory: self.shared.memory_for(revision, 2 * allowed_bytes),
+            memory: self.shared.memory_for(watcher.cursor, 2 * allowed_bytes),
         });
+    }
+
+    fn cancel_too_large(&mut self, stream: u32, slot: u32) {
+        self.shared.pool().count_refusal();
+        tracing::warn!(
+            error = TOO_LARGE,
+            "cancelled a watcher that exceeds a memory limit"
+        );
+        self.cancel_for(stream, slot, TOO_LARGE);
     }
 
     /// The watchers that a round over `from..=upto` serves.

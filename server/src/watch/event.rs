@@ -83,8 +83,7 @@ impl Events {
             });
         }
 
-        let (_, len) = lengths(row, self.previous_of(index, with_previous));
-        Some(field_len(len))
+        Some(encoded_len(row, self.previous_of(index, with_previous)))
     }
 
     /// Returns a row that [`Events::measure`] has measured in this form. It is encoded only the
@@ -163,7 +162,13 @@ fn lengths(row: &Row, previous: Option<&Bytes>) -> (usize, usize) {
     (kv_len, type_len + field_len(kv_len) + previous_len)
 }
 
-fn encode(out: &mut Vec<u8>, row: &Row, previous: Option<&Bytes>) {
+/// The size of a row's event.
+pub(super) fn encoded_len(row: &Row, previous: Option<&Bytes>) -> usize {
+    field_len(lengths(row, previous).1)
+}
+
+/// Appends a row's event to `out`.
+pub(super) fn encode(out: &mut Vec<u8>, row: &Row, previous: Option<&Bytes>) {
     let (kv_len, len) = lengths(row, previous);
     out.reserve(field_len(len));
     out.push(EVENTS);

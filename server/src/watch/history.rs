@@ -10,6 +10,11 @@ use keystead_mvcc::{Read, ReadError, Revision, Row, Store, without_waiting};
 use crate::threads::readers::Readers;
 use crate::threads::task::spawn_local;
 
+/// The memory for the rows of one part of a large revision.
+const PART_BYTES: usize = 256 << 10;
+/// How many previous versions are asked of the disk together.
+pub(super) const PREVIOUS_AHEAD: usize = 64;
+
 /// Read access to past revisions.
 pub trait History {
     /// The newest published revision.
@@ -31,6 +36,13 @@ pub trait History {
         max_bytes: usize,
         memory_bytes: usize,
     ) -> Result<Option<Vec<Row>>, ReadError>;
+
+    /// Returns the next rows of the revision of `from`, as many as fit into `memory_bytes`. Empty
+    /// only at the end of the revision.
+    ///
+    /// # Errors
+    /// As [`events`](Self::events).
+    fn part_of_revision(&self, from: Revision, memory_bytes: usize) -> Result<Vec<Row>, ReadError>;
 
     /// Returns one row, or None if it has been compacted.
     ///
@@ -88,6 +100,10 @@ impl History for StoredHistory {
             .events_within(from, upto, max_bytes, memory_bytes)
     }
 
+    fn part_of_revision(&self, from: Revision, memory_bytes: usize) -> Result<Vec<Row>, ReadError> {
+        self.store.rows(from, from.main, memory_bytes)
+    }
+
     fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError> {
         self.store.row(revision)
     }
@@ -107,6 +123,23 @@ impl History for StoredHistory {
             permit.run(move || read(&history)).await.ok();
         });
     }
+}
+
+/// The rows of a revision of any size, in parts.
+pub(super) fn parts_of(
+    history: &dyn History,
+    revision: i64,
+) -> impl Iterator<Item = Result<Vec<Row>, ReadError>> {
+    let mut next = Some(Revision::new(revision, 0));
+    std::iter::from_fn(
+        move || match history.part_of_revision(next.take()?, PART_BYTES) {
+            Ok(rows) => {
+                next = Some(rows.last()?.revision.next());
+                Some(Ok(rows))
+            }
+            Err(error) => Some(Err(error)),
+        },
+    )
 }
 
 /// Results of [`previous`], by the revision of the newer row.

@@ -72,6 +72,7 @@ impl<H: History> Hub<H> {
             events: Events::default(),
             matches: Vec::new(),
             hits: Vec::new(),
+            oversized_revision: 0,
             header: HeaderBytes::default(),
             metrics: Arc::default(),
         };

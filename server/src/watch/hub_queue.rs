@@ -8,14 +8,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use keystead_mvcc::Row;
+use keystead_mvcc::Rows;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::wait_request::WaitRequest;
-
-/// The rows of one applied entry: whole revisions, in order.
-pub type Batch = Arc<[Row]>;
 
 /// The most batches and payload bytes that a queue holds. Batches share their bytes with the
 /// store's buffer of recent events and would keep them in memory beyond that buffer's own limit.
@@ -47,7 +44,7 @@ impl Publisher {
 
     /// Sends `rows` to every hub that is not paused, and wakes the idle ones. `payload_bytes` is
     /// the size of their payloads. The revisions must already be readable in the store.
-    pub fn publish(&self, rows: &Batch, payload_bytes: usize) {
+    pub fn publish(&self, rows: &Rows, payload_bytes: usize) {
         if rows.is_empty() {
             return;
         }
@@ -73,7 +70,7 @@ pub struct HubQueue {
 
 #[derive(Default)]
 pub(super) struct Pending {
-    pub(super) batches: VecDeque<Batch>,
+    pub(super) batches: VecDeque<Rows>,
     bytes: usize,
     pub(super) wait_requests: Vec<WaitRequest>,
     /// The hub is paused and this queue drops new batches. After its next [`HubQueue::take`], the
@@ -90,7 +87,7 @@ impl Pending {
 }
 
 impl HubQueue {
-    fn push_batch(&self, batch: &Batch, payload_bytes: usize) {
+    fn push_batch(&self, batch: &Rows, payload_bytes: usize) {
         let mut pending = self.pending.lock();
         if pending.paused {
             return;

@@ -13,7 +13,7 @@ use super::message::Head;
 use super::metrics::WatchMetrics;
 use super::queued_messages::Messages;
 use super::registry::Registry;
-use super::round::{Round, RoundMemory, Stuck};
+use super::round::{Read, RoundMemory, Stuck};
 use super::shared_events::SharedEvents;
 use super::wait::Waits;
 use crate::budget::Share;
@@ -39,6 +39,8 @@ pub(super) struct Core<H> {
     pub(super) matches: Vec<Match>,
     /// Reused between calls: the indexes of the rows that one watcher gets.
     pub(super) hits: Vec<u32>,
+    /// The last revision that a round found oversized. Other streams need not find that out again.
+    pub(super) oversized_revision: i64,
     pub(super) header: HeaderBytes,
     pub(super) metrics: Arc<WatchMetrics>,
 }
@@ -63,7 +65,7 @@ pub(super) struct StreamState {
     /// The cursor from which the next round of catch-up reads.
     pub(super) turn: i64,
     /// The round that is being read on a reader thread.
-    pub(super) reading: Option<oneshot::Receiver<(Round, Option<RoundMemory>)>>,
+    pub(super) reading: Option<oneshot::Receiver<(Read, Option<RoundMemory>)>>,
     /// The watcher whose next revision needs more memory than a round has by itself.
     pub(super) stuck: Option<Stuck>,
     /// A live watcher fell behind for a previous version or for memory, and some watcher has been
@@ -132,6 +134,8 @@ pub struct Limits {
     /// From this size on, a watcher's events of one revision are shared with other watchers instead
     /// of copied.
     pub shared_bytes: usize,
+    /// A revision whose rows take more memory is oversized, and is read in parts.
+    pub revision_bytes: usize,
     /// The most previous values of one revision. A watcher that needs more is cancelled.
     pub previous_bytes: usize,
 }
@@ -146,6 +150,7 @@ impl Limits {
             message_bytes: 256 << 10,
             fragment_bytes: max_request_bytes + (512 << 10),
             shared_bytes: 64 << 10,
+            revision_bytes: 4 << 20,
             previous_bytes: 1 << 30,
         }
     }

@@ -1,7 +1,11 @@
 //! Sends the events of new revisions to the watchers that are current, and removes watchers and
 //! streams.
 
-use keystead_mvcc::Row;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use keystead_mvcc::{Revision, Row, Rows};
 
 use super::event::key_of;
 use super::history::{History, PreviousVersions};
@@ -13,24 +17,74 @@ use super::send_buffer::{HeaderRevision, RowBatch};
 /// send buffers.
 const SLICE_EVENTS: usize = 64 << 10;
 
+/// The most rows of a large deletion that are unpacked for one range. A watcher of more falls
+/// behind, and gets them within the memory budget.
+const UNPACKED_ROWS: usize = 32 << 10;
+
 impl<H: History> Core<H> {
-    /// Sends `rows` to the live watchers and moves the published revision past them.
-    pub(super) fn dispatch(&mut self, rows: &[Row]) {
-        let mut rows = &rows[rows.partition_point(|row| row.revision.main <= self.published)..];
-        let Some(first) = rows.first() else {
+    /// Sends `batch` to the live watchers and moves the published revision past it.
+    pub(super) fn dispatch(&mut self, batch: &Rows) {
+        let is_new = |(_, last): &(i64, i64)| *last > self.published;
+        let Some((first, last)) = batch.revisions().filter(is_new) else {
             return;
         };
 
         // Watchers must not get these rows before the revisions in the gap, so they fall behind
         // first.
-        if first.revision.main > self.published + 1 {
-            self.skip(first.revision.main - 1);
+        if first > self.published + 1 {
+            self.skip(first - 1);
         }
 
+        let Some(rows) = batch.as_slice() else {
+            return self.dispatch_packed(batch, last);
+        };
+        let mut rows = &rows[rows.partition_point(|row| row.revision.main <= self.published)..];
         while !rows.is_empty() {
             let (slice, rest) = rows.split_at(self.match_live(rows));
             self.deliver_live(slice);
             rows = rest;
+        }
+    }
+
+    /// Unpacks the rows of one group of watchers at a time.
+    fn dispatch_packed(&mut self, batch: &Rows, last: i64) {
+        let mut by_group = BTreeMap::<u32, Vec<Revision>>::new();
+        let published = self.published;
+        for row in batch.iter().filter(|row| row.revision.main > published) {
+            let key = key_of(&row);
+            self.registry.stab_groups(key, &mut |group| {
+                let revisions = by_group.entry(group).or_default();
+                if revisions.len() <= UNPACKED_ROWS {
+                    revisions.push(row.revision);
+                }
+            });
+            self.waits.offer(&row, key);
+        }
+
+        for (group, revisions) in by_group {
+            if revisions.len() > UNPACKED_ROWS {
+                self.leave_group_behind(group, revisions[0].main..=last);
+                continue;
+            }
+            let rows = revisions.into_iter().filter_map(|it| batch.get(it));
+            let rows = Vec::from_iter(rows.map(Cow::into_owned));
+            let matches = Vec::from_iter((0..rows.len() as u32).map(|row| Match { group, row }));
+            self.start_messages(rows.len());
+            self.deliver_to_group(&matches, &rows);
+            self.events.end();
+        }
+        self.published = last;
+        self.waits.respond();
+    }
+
+    fn leave_group_behind(&mut self, group: u32, missed: RangeInclusive<i64>) {
+        for slot in self.registry.slots(group).to_vec() {
+            let watcher = &self.watchers[slot as usize];
+            let cursor = watcher.cursor.max(*missed.start());
+            if !watcher.behind && missed.contains(&cursor) {
+                self.streams[watcher.stream as usize].waits_for_disk = true;
+                self.leave_behind(slot, cursor);
+            }
         }
     }
 
@@ -68,23 +122,8 @@ impl<H: History> Core<H> {
         // Sorting brings each group's matches together, in revision order.
         matches.sort_unstable();
         self.start_messages(rows.len());
-        let source = RowBatch {
-            rows,
-            versions: &PreviousVersions::new(),
-            header_revision: HeaderRevision::LastEvent,
-            is_paid: false,
-        };
-
         for of_group in matches.chunk_by(|a, b| a.group == b.group) {
-            let group = of_group[0].group;
-            for position in 0..self.registry.slots(group).len() {
-                let slot = self.registry.slots(group)[position];
-                let Watcher { stream, behind, .. } = self.watchers[slot as usize];
-                if !behind && let Some(unsent) = self.deliver(slot, of_group, &source) {
-                    self.streams[stream as usize].waits_for_disk |= self.has_room(stream);
-                    self.leave_behind(slot, unsent);
-                }
-            }
+            self.deliver_to_group(of_group, rows);
         }
 
         self.matches = matches;
@@ -97,6 +136,24 @@ impl<H: History> Core<H> {
             self.published = last.revision.main;
         }
         self.waits.respond();
+    }
+
+    fn deliver_to_group(&mut self, of_group: &[Match], rows: &[Row]) {
+        let source = RowBatch {
+            rows,
+            versions: &PreviousVersions::new(),
+            header_revision: HeaderRevision::LastEvent,
+            is_paid: false,
+        };
+        let group = of_group[0].group;
+        for position in 0..self.registry.slots(group).len() {
+            let slot = self.registry.slots(group)[position];
+            let Watcher { stream, behind, .. } = self.watchers[slot as usize];
+            if !behind && let Some(unsent) = self.deliver(slot, of_group, &source) {
+                self.streams[stream as usize].waits_for_disk |= self.has_room(stream);
+                self.leave_behind(slot, unsent);
+            }
+        }
     }
 
     /// Moves the published revision to `missed` without events. Live watchers read them from

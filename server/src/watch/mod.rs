@@ -20,7 +20,8 @@
 //!    (`shared_events.rs`).
 //! 3. A watcher is a cursor, not a queue. One that starts in the past or reads slowly catches up by
 //!    reading whole revisions from memory or LMDB (`catch_up.rs`), a bounded amount at a time,
-//!    until it reaches the published revision. It does not delay other watchers.
+//!    until it reaches the published revision. It does not delay other watchers. A revision with
+//!    too many rows to hold them is read in parts (`oversized.rs`).
 //! 4. A progress notification (`progress.rs`) is sent only after all events up to its revision have
 //!    been sent on that stream. A progress request is dropped while a watcher is behind. The
 //!    exception is a watcher that fell behind to read a previous value from disk: the response then
@@ -38,6 +39,7 @@ mod key_range;
 mod live;
 mod message;
 mod metrics;
+mod oversized;
 mod progress;
 mod queued_messages;
 mod registry;
@@ -55,7 +57,7 @@ pub use create::Create;
 pub(crate) use history::StoredHistory;
 pub use history::{History, LaterRead};
 pub use hub::Hub;
-pub use hub_queue::{Batch, HubQueue, Publisher};
+pub use hub_queue::{HubQueue, Publisher};
 pub use hub_state::{Headers, Limits};
 pub use key_range::{EmptyRange, KeyRange};
 pub use metrics::WatchMetrics;

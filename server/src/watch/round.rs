@@ -8,15 +8,14 @@ use futures::future::LocalBoxFuture;
 use keystead_mvcc::{ReadError, Row};
 
 use super::event::key_of;
-use super::history::{History, PreviousVersions, previous};
+use super::history::{History, PREVIOUS_AHEAD, PreviousVersions, previous};
+use super::oversized::{Encoded, OversizedRead};
 use super::registry::Registry;
 use crate::budget::Share;
 
 /// The most bytes of rows that a round reads, about what a send buffer holds. The last revision may
 /// exceed it.
 const ROUND_BYTES: usize = 256 << 10;
-/// How many previous versions are asked of the disk together.
-const PREVIOUS_AHEAD: usize = 64;
 
 /// What a round reads.
 pub(super) struct RoundRead {
@@ -31,6 +30,12 @@ pub(super) struct RoundRead {
     pub(super) rows_bytes: usize,
     /// The memory limit for previous versions. The last one that is read may exceed it.
     pub(super) previous_bytes: usize,
+}
+
+/// The result of a stream's read.
+pub(super) enum Read {
+    Round(Round),
+    Oversized(OversizedRead, Result<Encoded, ReadError>),
 }
 
 /// What a round has read.
@@ -50,6 +55,7 @@ pub(super) struct Stuck {
     pub(super) slot: u32,
     pub(super) revision: i64,
     pub(super) allowed_bytes: usize,
+    pub(super) is_oversized: bool,
     pub(super) memory: LocalBoxFuture<'static, Option<Share>>,
 }
 
@@ -57,6 +63,7 @@ pub(super) struct Stuck {
 pub(super) struct RoundMemory {
     pub(super) slot: u32,
     pub(super) allowed_bytes: usize,
+    pub(super) is_oversized: bool,
     pub(super) _memory: Share,
 }
 

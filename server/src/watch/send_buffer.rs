@@ -10,7 +10,7 @@ use super::history::{History, PreviousVersions};
 use super::hub_state::{Core, Limits, Match, Watcher, wake};
 use super::message::{Head, PREFIX_LEN, fragments};
 use super::queued_messages::Messages;
-use super::shared_events::{Block, Selection};
+use super::shared_events::{Block, Selected, Selection};
 
 /// The send buffers count in the budget in steps of this size, so that small events cost it
 /// nothing.
@@ -101,6 +101,21 @@ impl<H: History> Core<H> {
         None
     }
 
+    /// Queues the events of one revision for a watcher that catches up.
+    pub(super) fn deliver_block(&mut self, slot: u32, revision: i64, block: &Arc<Block>) {
+        if block.sizes.is_empty() {
+            return;
+        }
+        let stream = self.watchers[slot as usize].stream;
+        self.header.revision = None;
+        self.header.encode(&*self.headers, self.published);
+        let before = self.streams[stream as usize].send_buffer.own_bytes();
+        self.put_block(slot, block);
+        self.watchers[slot as usize].quiet = false;
+        self.metrics.events.add(block.sizes.len() as u64);
+        self.note_queued(stream, before, revision);
+    }
+
     /// Returns the number and the size of the first events that make one message of small
     /// revisions.
     fn copied_revisions(
@@ -149,7 +164,7 @@ impl<H: History> Core<H> {
         let selection = Selection {
             revision: row_of(hits.first()?).revision.main,
             with_previous: prev_kv,
-            subs: hits.iter().map(|hit| row_of(hit).revision.sub).collect(),
+            events: Selected::Subs(hits.iter().map(|hit| row_of(hit).revision.sub).collect()),
         };
         if let Some(block) = self.shared.find(&selection) {
             return Some(block);

@@ -12,6 +12,7 @@ use futures::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::key_range::KeyRange;
 use crate::budget::{Pool, Share};
 
 /// The blocks of a member. Its clones share them.
@@ -27,12 +28,27 @@ struct Blocks {
 type Entry = (Selection, Weak<Block>);
 
 /// Which events of a revision a watcher gets.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) revision: i64,
     pub(super) with_previous: bool,
+    pub(super) events: Selected,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Selected {
     /// The events' numbers within the revision.
-    pub(super) subs: Vec<u32>,
+    Subs(Vec<u32>),
+    /// Those of an oversized revision, which can be looked up without reading it.
+    Matching(Filter),
+}
+
+/// What a watcher asks for.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Filter {
+    pub(super) range: KeyRange,
+    pub(super) no_put: bool,
+    pub(super) no_delete: bool,
 }
 
 /// Encoded events, one after the other.

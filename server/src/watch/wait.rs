@@ -13,7 +13,7 @@ use slab::Slab;
 use tokio::sync::oneshot;
 
 use super::event::key_of;
-use super::history::History;
+use super::history::{History, parts_of};
 use super::hub_queue::HubQueue;
 use super::key_range::KeyRange;
 use super::registry::Registry;
@@ -22,6 +22,8 @@ use super::wait_request::{Change, ChangeSender, WaitRequest};
 /// How many revisions and bytes of history one wait reads before the next wait has its turn.
 const ROUND_REVISIONS: i64 = 1000;
 const ROUND_BYTES: usize = 1 << 20;
+/// A revision whose rows take more memory is read in parts.
+const ROUND_MEMORY_BYTES: usize = 4 << 20;
 
 /// Why a wait ended without a change.
 #[derive(Debug, thiserror::Error)]
@@ -208,16 +210,20 @@ impl Waits {
         };
         let Wait { ticket, cursor, .. } = self.waits[slot as usize];
         let upto = published.min(cursor + ROUND_REVISIONS - 1);
+        let range = self.registry.range(slot).clone();
         let read = move |history: &dyn History| {
-            let rows = history.events(cursor, upto, ROUND_BYTES, usize::MAX);
-            rows.map(Option::unwrap_or_default)
+            let rows = history.events(cursor, upto, ROUND_BYTES, ROUND_MEMORY_BYTES);
+            match rows.transpose() {
+                Some(rows) => (upto, rows),
+                None => (cursor, rows_within(history, cursor, &range)),
+            }
         };
-        match history.now(read) {
-            Some(rows) => self.take_history(slot, upto, rows, published),
+        match history.now(&read) {
+            Some((upto, rows)) => self.take_history(slot, upto, rows, published),
             None => {
                 let queue = queue.clone();
                 history.later(Box::new(move |history| {
-                    let rows = read(history);
+                    let (upto, rows) = read(history);
                     queue.push_wait_request(WaitRequest::History { ticket, upto, rows });
                 }));
             }
@@ -278,6 +284,19 @@ impl Waits {
         self.behind.retain(|behind| *behind != slot);
         wait
     }
+}
+
+/// The rows of `revision` that are in `range`.
+fn rows_within(
+    history: &dyn History,
+    revision: i64,
+    range: &KeyRange,
+) -> Result<Vec<Row>, ReadError> {
+    let mut rows = Vec::new();
+    for part in parts_of(history, revision) {
+        rows.extend(part?.into_iter().filter(|row| range.contains(key_of(row))));
+    }
+    Ok(rows)
 }
 
 impl Wait {

@@ -64,6 +64,7 @@ impl Flusher {
         } = imported;
         let fresh = Arc::try_unwrap(store.0).map_err(|_| FlushError::Storage(still_read()))?;
         self.hashing = None;
+        self.within_target = None;
         self.hashed_rows = HashedRows::default();
         self.discard_checkpoints()?;
         store_dir::switch(&self.shared.dir, self.env().number(), &env)?;
@@ -84,7 +85,7 @@ impl Flusher {
         };
         self.durable = durable;
         self.checkpoints.add_rows(env.snapshot()?.rows()?);
-        self.update_sizes(&env)?;
+        self.update_sizes_of_copy(&env)?;
         Ok(installed)
     }
 }

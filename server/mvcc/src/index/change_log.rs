@@ -1,12 +1,12 @@
 //! A log of the keys that were recently created or deleted. With it, the count of live keys at a
 //! recent revision is computed from the current count, without a scan.
 //!
-//! The index records each change, and trims the log when a revision is published. Changes above the
-//! published revision are never dropped, because readers count at or below it.
+//! The index records each change. The writer trims the log when it publishes a revision, and during
+//! a large deletion.
 
 use std::collections::VecDeque;
 
-/// How many published changes are kept. This is enough for readers that are some seconds behind,
+/// How many changes are kept. This is enough for readers that are some seconds behind,
 /// and is scanned in well under a millisecond.
 const KEPT_CHANGES: usize = 64 * 1024;
 /// How many bytes of their keys are kept, because keys may be long.
@@ -72,9 +72,8 @@ impl ChangeLog {
         self.forgotten_upto = self.forgotten_upto.max(main);
     }
 
-    /// Drops the oldest blocks that exceed the limits, but no change above `published`. After many
-    /// changes in one revision several calls are needed.
-    pub fn trim(&mut self, published: i64) {
+    /// Drops the oldest blocks that exceed the limits. After many changes several calls are needed.
+    pub fn trim(&mut self) {
         for _ in 0..BLOCKS_PER_TRIM {
             if self.changes <= KEPT_CHANGES && self.key_bytes <= KEPT_KEY_BYTES {
                 return;
@@ -82,9 +81,6 @@ impl ChangeLog {
             let Some(newest) = self.blocks.front().and_then(Block::newest) else {
                 return;
             };
-            if newest > published {
-                return;
-            }
             self.forget_upto(newest);
             if let Some(block) = self.blocks.pop_front() {
                 self.changes -= block.changes.len();
@@ -198,22 +194,19 @@ mod tests {
     }
 
     #[test]
-    fn trimming_drops_old_changes_but_never_unpublished_ones() {
+    fn trimming_drops_the_oldest_changes_in_steps() {
         let mut change_log = ChangeLog::default();
         let newest = 200_000;
         for main in 1..=newest {
             change_log.record(main, b"key", Change::Created);
         }
-        change_log.trim(0);
         assert_eq!(change_log.changes_since(0), Some(newest as usize));
-        change_log.trim(1500);
-        assert_eq!(change_log.changes_since(1000), None);
-        assert_eq!(change_log.changes_since(1500), Some(newest as usize - 1500));
         let excess = change_log.changes - KEPT_CHANGES;
         for _ in 0..=excess / BLOCK_CHANGES / BLOCKS_PER_TRIM {
             assert!(change_log.changes > KEPT_CHANGES);
-            change_log.trim(newest);
+            change_log.trim();
         }
+        assert_eq!(change_log.changes_since(1000), None);
         assert!(change_log.changes <= KEPT_CHANGES);
         let reach = newest - (KEPT_CHANGES - BLOCK_CHANGES) as i64;
         assert_eq!(
@@ -227,7 +220,7 @@ mod tests {
         let mut change_log = ChangeLog::default();
         for main in 1..=257 {
             change_log.record(main, &[0; 32 << 10], Change::Created);
-            change_log.trim(main);
+            change_log.trim();
         }
         let kept = [1, 2].map(|at| change_log.changes_since(at));
         assert_eq!(kept, [None, Some(255)]);

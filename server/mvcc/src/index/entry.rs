@@ -2,18 +2,17 @@
 //! in a box.
 //!
 //! A key with one version, no lease and a version number below 2^32 needs 32 bytes and no
-//! allocation. An entry does not contain its key.
+//! allocation, also after its deletion. An entry does not contain its key.
 
 use crate::revision::{Meta, Revision, Version};
 
 /// The versions of a key.
 pub(super) struct Entry {
-    /// The revision that created the key; 0 if the newest version is a tombstone.
-    create: i64,
-    main: i64,
-    sub: u32,
-    /// The lower 32 bits of the version number.
-    version: u32,
+    /// The newest version.
+    head: Packed,
+    /// For a live key, the two halves of the revision that created it and the lower half of its
+    /// version number. A deleted key has neither, and keeps its only older version here, or zeros.
+    inline: Packed,
     rare: Option<Box<Rare>>,
 }
 
@@ -23,13 +22,13 @@ struct Rare {
     lease: i64,
     version_high: u32,
     /// The versions before the newest, oldest first.
-    older: Vec<Older>,
+    older: Vec<Packed>,
 }
 
 /// A [`Version`] in 12 bytes: the two halves of `main`, then `sub`, whose highest bit is set for a
 /// tombstone.
-#[derive(Clone, Copy)]
-struct Older([u32; 3]);
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Packed([u32; 3]);
 
 const TOMBSTONE: u32 = 1 << 31;
 
@@ -37,10 +36,8 @@ impl Entry {
     /// The first version of a key: live with the metadata `head`, or a tombstone for `None`.
     pub fn new(revision: Revision, head: Option<&Meta>) -> Self {
         let mut entry = Self {
-            create: 0,
-            main: 0,
-            sub: 0,
-            version: 0,
+            head: Packed::default(),
+            inline: Packed::default(),
             rare: None,
         };
         entry.set(revision, head);
@@ -50,21 +47,25 @@ impl Entry {
     /// An entry with older versions, oldest first.
     pub fn with_older(revision: Revision, head: Option<&Meta>, older: &[Version]) -> Self {
         let mut entry = Self::new(revision, head);
-        if !older.is_empty() {
-            entry.rare.get_or_insert_default().older =
-                older.iter().copied().map(Older::pack).collect();
+        match older {
+            [] => {}
+            [only] if head.is_none() => entry.inline = Packed::pack(*only),
+            _ => {
+                entry.rare.get_or_insert_default().older =
+                    older.iter().copied().map(Packed::pack).collect()
+            }
         }
         entry
     }
 
     /// Whether the newest version is not a tombstone.
     pub fn is_live(&self) -> bool {
-        self.create != 0
+        !self.head.is_tombstone()
     }
 
     /// The revision of the newest version.
     pub fn revision(&self) -> Revision {
-        Revision::new(self.main, self.sub)
+        self.head().revision
     }
 
     /// The metadata of the newest version. `None` for a tombstone.
@@ -75,9 +76,9 @@ impl Entry {
                 None => (0, 0),
             };
             Meta {
-                create_revision: self.create,
+                create_revision: self.inline.main(),
                 mod_revision: self.revision(),
-                version: i64::from(high) << 32 | i64::from(self.version),
+                version: i64::from(high) << 32 | i64::from(self.inline.0[2]),
                 lease,
             }
         })
@@ -85,7 +86,7 @@ impl Entry {
 
     /// The version that is visible at revision `at`.
     pub fn version_at(&self, at: i64) -> Option<Version> {
-        if self.main <= at {
+        if self.head.main() <= at {
             return Some(self.head());
         }
         let older = self.packed_older();
@@ -118,42 +119,48 @@ impl Entry {
 
     /// Adds a newer version.
     pub fn advance(&mut self, revision: Revision, head: Option<&Meta>) {
-        let older = &mut self.rare.get_or_insert_default().older;
-        if older.len() == older.capacity() {
-            // Grow by a quarter, so that a key with many writes does not copy its older versions at
-            // each put.
-            older.reserve_exact((older.len() / 4).max(1));
+        let replaced = self.head;
+        if head.is_none() && self.packed_older().is_empty() {
+            self.set(revision, None);
+            self.inline = replaced;
+            return;
         }
-        let head_before = Version {
-            revision: Revision::new(self.main, self.sub),
-            tombstone: self.create == 0,
-        };
-        older.push(Older::pack(head_before));
+        let inline = self.inline_older().copied();
+        let older = &mut self.rare.get_or_insert_default().older;
+        for version in inline.into_iter().chain([replaced]) {
+            if older.len() == older.capacity() {
+                // Grow by a quarter, so that a key with many writes does not copy its older versions
+                // at each put.
+                older.reserve_exact((older.len() / 4).max(1));
+            }
+            older.push(version);
+        }
         self.set(revision, head);
     }
 
     /// Drops the versions that compaction at `at` makes unreadable: those replaced at `at` or
     /// before, and a tombstone before `at`. Returns whether a version is left.
     pub fn compact(&mut self, at: i64) -> bool {
-        let Some(rare) = &mut self.rare else {
-            return self.is_live() || self.main >= at;
+        if !self.is_live() && self.head.main() < at {
+            return false;
+        }
+        let older = self.packed_older();
+        let upto = older.partition_point(|version| version.main() <= at);
+        let first_kept = match upto.checked_sub(1) {
+            _ if self.head.main() <= at => older.len(),
+            None => 0,
+            Some(i) if older[i].is_tombstone() && older[i].main() < at => upto,
+            Some(i) => i,
         };
-        let upto = rare.older.partition_point(|version| version.main() <= at);
-        let first_kept = if self.main <= at {
-            if self.create == 0 && self.main < at {
-                return false;
+        if first_kept == 0 {
+            return true;
+        }
+        match &mut self.rare {
+            Some(rare) => {
+                rare.older.drain(..first_kept);
+                rare.older.shrink_to_fit();
             }
-            rare.older.len()
-        } else {
-            match upto.checked_sub(1) {
-                None => 0,
-                Some(i) if rare.older[i].is_tombstone() && rare.older[i].main() < at => upto,
-                Some(i) => i,
-            }
-        };
-        if first_kept > 0 {
-            rare.older.drain(..first_kept);
-            rare.older.shrink_to_fit();
+            None => self.inline = Packed::default(),
         }
         self.drop_empty_rare();
         true
@@ -170,26 +177,34 @@ impl Entry {
     /// The memory that the entry has allocated.
     pub fn heap_bytes(&self) -> usize {
         self.rare.as_ref().map_or(0, |rare| {
-            size_of::<Rare>() + rare.older.capacity() * size_of::<Older>()
+            size_of::<Rare>() + rare.older.capacity() * size_of::<Packed>()
         })
     }
 
     fn head(&self) -> Version {
-        Version {
-            revision: self.revision(),
-            tombstone: !self.is_live(),
+        self.head.unpack()
+    }
+
+    fn packed_older(&self) -> &[Packed] {
+        match &self.rare {
+            Some(rare) => &rare.older,
+            None => self.inline_older().map_or(&[], std::slice::from_ref),
         }
     }
 
-    fn packed_older(&self) -> &[Older] {
-        self.rare.as_ref().map_or(&[], |rare| &rare.older)
+    fn inline_older(&self) -> Option<&Packed> {
+        Some(&self.inline).filter(|it| !self.is_live() && **it != Packed::default())
     }
 
     fn set(&mut self, revision: Revision, head: Option<&Meta>) {
-        (self.main, self.sub) = (revision.main, revision.sub);
+        let tombstone = head.is_none();
+        self.head = Packed::pack(Version {
+            revision,
+            tombstone,
+        });
         let (version, lease) = head.map_or((0, 0), |meta| (meta.version, meta.lease));
-        self.create = head.map_or(0, |meta| meta.create_revision);
-        self.version = version as u32;
+        let create = head.map_or(0, |meta| meta.create_revision);
+        self.inline = Packed([(create >> 32) as u32, create as u32, version as u32]);
         let high = (version >> 32) as u32;
         if self.rare.is_some() || lease != 0 || high != 0 {
             let rare = self.rare.get_or_insert_default();
@@ -211,7 +226,7 @@ impl Rare {
     }
 }
 
-impl Older {
+impl Packed {
     fn pack(version: Version) -> Self {
         let Revision { main, sub } = version.revision;
         let flag = if version.tombstone { TOMBSTONE } else { 0 };
@@ -270,6 +285,15 @@ mod tests {
         let entry = Entry::new(Revision::new(2, 0), Some(&meta(2, 2, 1, 0)));
         assert_eq!(size_of::<Entry>(), 32);
         assert_eq!(entry.heap_bytes(), 0);
+    }
+
+    #[test]
+    fn deleting_a_key_with_one_version_allocates_nothing() {
+        let mut entry = Entry::new(Revision::new(2, 0), Some(&meta(2, 2, 1, 5)));
+        entry.advance(Revision::new(3, 0), None);
+        assert_eq!(entry.heap_bytes(), 0);
+        entry.advance(Revision::new(4, 0), Some(&meta(4, 4, 1, 0)));
+        assert_eq!(written(&entry), [(2, false), (3, true), (4, false)]);
     }
 
     #[test]

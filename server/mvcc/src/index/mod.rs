@@ -169,9 +169,9 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         self.path = path;
     }
 
-    /// Drops old entries of the change log. Readers may still see `published`.
-    pub fn trim(&mut self, published: i64) {
-        self.change_log.trim(published);
+    /// Drops the oldest entries of the change log that exceed its limits.
+    pub fn trim(&mut self) {
+        self.change_log.trim();
     }
 
     /// The number of live keys.

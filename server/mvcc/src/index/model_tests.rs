@@ -180,7 +180,7 @@ fn run<const FANOUT: usize>(steps: &[Step]) {
                     index.compact_key(&key, at);
                 }
             }
-            Step::Publish => index.trim(model.now),
+            Step::Publish => index.trim(),
             Step::Restart { percent } => index = restarted(&model, &index, *percent),
             Step::Read {
                 key,
@@ -373,7 +373,7 @@ fn old_revisions_are_counted_as_far_back_as_the_change_log_reaches() {
     let n = 200_000_u64;
     for i in 0..n {
         index.put(&i.to_be_bytes(), Revision::new(main(i), 0), 0);
-        index.trim(main(i) - 1);
+        index.trim();
     }
     let low_half = KeyRange {
         key: b"",

@@ -17,9 +17,10 @@ use heed::{CommitOrAbort, EnvFlags, EnvOpenOptions, FlagSetMode, WithoutTls};
 use keystead_atomic_file::PRIVATE;
 use keystead_platform::{self as platform, MapFaults};
 
-use super::page::Pages;
+use super::page::{NODE_HEADER_BYTES, PAGE_HEADER_BYTES, Pages};
 use super::roots::{HISTORY, META, MetaPage, Roots, TABLES};
 use crate::remedy::REMEDY;
+use crate::row::REVISION_BYTES;
 use crate::{Options, StorageError, pacing};
 
 type Database<'e> = heed::Database<'e, heed::types::Bytes, heed::types::Bytes>;
@@ -352,6 +353,17 @@ impl Environment {
     /// environment may be dropped, which removes the rest.
     pub(crate) fn free_space(&self) -> bool {
         free_space(&self.dir)
+    }
+
+    /// The least space that a row with a value of `stored_bytes` takes in the data file. LMDB gives
+    /// a value its own pages unless two such rows fit into one.
+    pub(crate) fn space_of_row(&self, stored_bytes: usize) -> u64 {
+        let node_bytes = (size_of::<u16>() + NODE_HEADER_BYTES + REVISION_BYTES) as u64;
+        let (value_bytes, header_bytes) = (stored_bytes as u64, PAGE_HEADER_BYTES as u64);
+        match header_bytes + 2 * (node_bytes + value_bytes) <= self.page_bytes {
+            true => node_bytes + value_bytes,
+            false => node_bytes + (header_bytes + value_bytes).next_multiple_of(self.page_bytes),
+        }
     }
 
     /// The size of the data file; 0 if the system does not tell it.

@@ -20,7 +20,7 @@ use super::disk_copy::DiskCopy;
 use crate::StorageError;
 
 pub(super) const PAGE_HEADER_BYTES: usize = 16;
-const NODE_HEADER_BYTES: usize = 8;
+pub(super) const NODE_HEADER_BYTES: usize = 8;
 const TREE_BYTES: usize = 48;
 const MAX_KEY_BYTES: usize = 511;
 

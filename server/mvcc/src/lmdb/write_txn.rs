@@ -168,22 +168,23 @@ impl<'e> WriteTxn<'e> {
         Ok(())
     }
 
-    /// Removes the row of `revision`. Returns whether it existed.
-    pub(crate) fn remove(&mut self, revision: Revision) -> Result<bool, ReadError> {
+    /// Removes the row of `revision`. Returns its stored size if it existed.
+    pub(crate) fn remove(&mut self, revision: Revision) -> Result<Option<usize>, ReadError> {
         self.try_remove(revision)
             .map_err(|error| error.of_row(revision))
     }
 
-    fn try_remove(&mut self, revision: Revision) -> Result<bool, StorageError> {
+    fn try_remove(&mut self, revision: Revision) -> Result<Option<usize>, StorageError> {
         let (env, key) = (self.env, row::revision_key(revision));
         self.touched_bytes += env.page_bytes;
         self.check_pages(self.pages.roots.history, &key)?;
         let removed = env.watch(|| {
-            let checksum = env.history.get(&self.txn, &key)?.map(row::stored_checksum);
-            env.history.delete(&mut self.txn, &key).map(|_| checksum)
+            let stored = env.history.get(&self.txn, &key)?;
+            let facts = stored.map(|value| (row::stored_checksum(value), value.len()));
+            env.history.delete(&mut self.txn, &key).map(|_| facts)
         });
-        let Some(checksum) = removed.map_err(|error| env.error(error))? else {
-            return Ok(false);
+        let Some((checksum, stored_bytes)) = removed.map_err(|error| env.error(error))? else {
+            return Ok(None);
         };
 
         let mut section = self.take_section(revision)?;
@@ -191,7 +192,7 @@ impl<'e> WriteTxn<'e> {
             section.tally.remove_row(revision, checksum);
         }
         self.section = Some(section);
-        Ok(true)
+        Ok(Some(stored_bytes))
     }
 
     /// Writes or removes a table entry, given its stored key.

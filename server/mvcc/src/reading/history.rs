@@ -2,6 +2,8 @@
 //! [long read](crate::lmdb::long_read), and the newer ones from memory. Later writes and
 //! compactions do not change it.
 
+use std::borrow::Cow;
+
 use crate::lmdb::long_read::LongRead;
 use crate::pacing::read_cost;
 use crate::row::Header;
@@ -108,7 +110,10 @@ fn recent_rows(shared: &Shared, from: i64, upto: i64) -> Option<Vec<Row>> {
         }
         let some = state.recent_rows.from(next).take(shared.keys_per_lock());
         let before = rows.len();
-        rows.extend(some.take_while(|row| row.revision.main <= upto).cloned());
+        rows.extend(
+            some.take_while(|row| row.revision.main <= upto)
+                .map(Cow::into_owned),
+        );
         match rows.last() {
             Some(last) if rows.len() == before + shared.keys_per_lock() => {
                 next = last.revision.next()

@@ -8,5 +8,6 @@ pub(crate) mod read_view;
 pub(crate) mod scan;
 pub(crate) mod scrub;
 pub(crate) mod store;
+pub(crate) mod superseded;
 pub(crate) mod version_sizes;
 mod versions;

@@ -4,10 +4,13 @@
 //! releases the lock every few hundred keys. It continues at the same revision, and each time it
 //! takes the lock it checks that no compaction has passed that revision.
 
+use std::borrow::Cow;
+
 use parking_lot::RwLockReadGuard;
 
 use crate::index::{Cursor, KeyRange};
 use crate::query::meta_of;
+use crate::row_run::Run;
 use crate::shared::{Shared, StoreState};
 use crate::{Meta, Page, Query, ReadError, Revision, Row};
 
@@ -17,7 +20,7 @@ pub(crate) struct ReadView<'a> {
     /// The latest visible revision. `None` for the published one.
     pub latest: Option<i64>,
     /// The rows of the entry that is being applied, which only the writer sees.
-    pub unpublished: &'a [Row],
+    pub unpublished: &'a [Run],
     /// The compaction revision that the writer has set but not published. -1 for other readers.
     pub compacted: i64,
 }
@@ -156,7 +159,7 @@ impl<'a> ReadView<'a> {
         rows: &mut Vec<Row>,
     ) -> Result<(), ReadError> {
         let start = rows.len();
-        let recent = |revision: &Revision| self.recent(&state, *revision).cloned();
+        let recent = |revision: &Revision| self.recent(&state, *revision).map(Cow::into_owned);
         rows.extend(revisions.iter().map_while(recent));
         let revisions = &revisions[rows.len() - start..];
         let mut push = |row| {
@@ -173,7 +176,7 @@ impl<'a> ReadView<'a> {
         revisions: &[Revision],
         each: &mut dyn FnMut(Row) -> Result<bool, ReadError>,
     ) -> Result<bool, ReadError> {
-        let recent = |revision: &Revision| self.recent(&state, *revision).cloned();
+        let recent = |revision: &Revision| self.recent(&state, *revision).map(Cow::into_owned);
         let recent: Vec<_> = revisions.iter().map(recent).collect();
         let mut file = match recent.iter().filter(|row| row.is_none()).count() {
             0 => None,
@@ -205,15 +208,11 @@ impl<'a> ReadView<'a> {
         &'s self,
         state: &'s StoreState,
         revision: Revision,
-    ) -> Option<&'s Row> {
+    ) -> Option<Cow<'s, Row>> {
         if revision.main <= state.published {
             return state.recent_rows.get(revision);
         }
-        let at = self
-            .unpublished
-            .binary_search_by_key(&revision, |row| row.revision)
-            .ok()?;
-        self.unpublished.get(at)
+        Run::find(self.unpublished, revision)
     }
 
     fn refuse_compacted(&self, state: &StoreState, revision: i64) -> Result<(), ReadError> {

@@ -118,8 +118,8 @@ impl Scan<'_> {
         Ok(true)
     }
 
-    /// The size of the rows of `revisions`: that of their payloads, and up to 17 bytes more for
-    /// each. It reads no value.
+    /// The size of the rows of `revisions`: that of their payloads, and of the headers of those
+    /// that are only in LMDB. It reads no value.
     ///
     /// # Errors
     /// [`ReadError::Compacted`], [`ReadError::Corrupt`] and [`ReadError::Storage`].

@@ -3,6 +3,7 @@
 //! [`Store`] reads at the newest published revision, [`View`] at a fixed one. Neither changes
 //! anything.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -65,14 +66,28 @@ impl Store {
         max_bytes: usize,
         memory_bytes: usize,
     ) -> Result<Option<Vec<Row>>, ReadError> {
-        let mut batch = Batch {
-            rows: Vec::new(),
-            bytes: 0,
-            max_bytes,
-            memory_bytes,
-            full: false,
-        };
-        let mut next = Revision::new(from, 0);
+        let mut batch = Batch::new(max_bytes, memory_bytes, false);
+        self.fill(&mut batch, Revision::new(from, 0), upto)?;
+        Ok((!batch.full || !batch.rows.is_empty()).then_some(batch.rows))
+    }
+
+    /// The rows from `from` up to the revision `upto` that fit into `memory_bytes`, and at least one
+    /// if there is any. Unlike [`events`](Self::events), they may end within a revision.
+    ///
+    /// # Errors
+    /// As [`events`](Self::events).
+    pub fn rows(
+        &self,
+        from: Revision,
+        upto: i64,
+        memory_bytes: usize,
+    ) -> Result<Vec<Row>, ReadError> {
+        let mut batch = Batch::new(usize::MAX, memory_bytes, true);
+        self.fill(&mut batch, from, upto)?;
+        Ok(batch.rows)
+    }
+
+    fn fill(&self, batch: &mut Batch, mut next: Revision, upto: i64) -> Result<(), ReadError> {
         while !batch.full {
             let state = self.0.state.read();
             if next.main < state.compacted {
@@ -87,7 +102,9 @@ impl Store {
                 if recent.peek().is_none() {
                     break;
                 }
-                recent.for_each(|row| batch.push(row.revision, row.payload.len(), || row.clone()));
+                recent.for_each(|row| {
+                    batch.push(row.revision, row.payload.len(), || row.into_owned())
+                });
             } else {
                 may_wait()?;
                 let border = state.recent_rows.first();
@@ -108,7 +125,7 @@ impl Store {
             }
             next = batch.next();
         }
-        Ok((!batch.full || !batch.rows.is_empty()).then_some(batch.rows))
+        Ok(())
     }
 
     /// The row written at `revision`, for example a change's previous version. `None` if the
@@ -122,7 +139,7 @@ impl Store {
             return Ok(None);
         }
         if revision.main >= state.recent_rows.first() {
-            return Ok(state.recent_rows.get(revision).cloned());
+            return Ok(state.recent_rows.get(revision).map(Cow::into_owned));
         }
         let mut reader = self.0.page_cache.begin(1)?;
         let snapshot = state.env.snapshot()?;
@@ -176,6 +193,12 @@ impl Store {
         }
     }
 
+    /// About how much compactions have removed since the start without freeing its pages, because
+    /// these contain other rows too. It counts as in use until a defragmentation.
+    pub fn stranded_bytes(&self) -> u64 {
+        self.0.stranded_bytes.load(Ordering::Relaxed)
+    }
+
     /// The memory that the key index uses, for metrics. It visits every node: some tens of
     /// microseconds per million keys.
     pub fn index_bytes(&self) -> usize {
@@ -227,17 +250,30 @@ impl Store {
     }
 }
 
-/// Collects whole revisions until a size limit is reached.
+/// Collects rows until a size limit is reached.
 struct Batch {
     rows: Vec<Row>,
     bytes: usize,
     max_bytes: usize,
     /// A revision that would take the rows beyond this is left out, even the first.
     memory_bytes: usize,
+    /// Whether only the rest of that revision is left out, and never the first row.
+    splits_revision: bool,
     full: bool,
 }
 
 impl Batch {
+    fn new(max_bytes: usize, memory_bytes: usize, splits_revision: bool) -> Self {
+        Self {
+            rows: Vec::new(),
+            bytes: 0,
+            max_bytes,
+            memory_bytes,
+            splits_revision,
+            full: false,
+        }
+    }
+
     /// Adds a row. Once the limit is reached, the next revision is refused, with all rows after it.
     fn push(&mut self, revision: Revision, bytes: usize, row: impl FnOnce() -> Row) {
         let begins = self
@@ -252,7 +288,11 @@ impl Batch {
         if self.bytes + (self.rows.len() + 1) * ROW_OVERHEAD_BYTES <= self.memory_bytes {
             return self.rows.push(row());
         }
-        self.rows.retain(|row| row.revision.main < revision.main);
+        if !self.splits_revision {
+            self.rows.retain(|row| row.revision.main < revision.main);
+        } else if self.rows.is_empty() {
+            self.rows.push(row());
+        }
         self.full = true;
     }
 

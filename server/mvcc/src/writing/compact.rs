@@ -15,12 +15,14 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::flush::Flusher;
 use crate::counters::AtomicCounters;
 use crate::flush_error::FlushError;
 use crate::hashing::compaction_hash::{CompactionHash, HashedRows};
 use crate::lmdb::durable_state::DurableState;
+use crate::lmdb::env::Environment;
 use crate::lmdb::read_ahead;
 use crate::lmdb::snapshot::Snapshot;
 use crate::pacing::{Pacer, read_cost};
@@ -166,47 +168,42 @@ impl Flusher {
     }
 
     fn find_superseded(&self, target: i64) -> Result<Step, FlushError> {
+        let from = self.within_target.filter(|it| it.main == target);
+        let from = from.unwrap_or(self.durable.compaction_cursor);
         let mut found = Step {
             superseded: Vec::new(),
             pages: HashSet::new(),
             keys: Vec::new(),
-            next: self.durable.compaction_cursor,
+            next: from,
             finished: true,
         };
         let most = self.shared.options.compact_step_rows.max(1);
         let mut left = most * READS_PER_REMOVAL;
         let snapshot = self.env().snapshot()?;
         let mut pacer = Pacer::start();
-        let walked = snapshot.walk(
-            self.durable.compaction_cursor,
-            target,
-            |revision, header, payload| {
-                // The rows of the target revision must be in one step. A tombstone among them stays
-                // now, and the next compaction must read it again. It could not do that if the
-                // cursor had stopped behind it.
-                let full = left == 0
-                    || found.superseded.len() >= most
-                    || found.pages.len() >= self.shared.options.chunk_size(STEP_PAGES_MAX);
-                if full && revision.main < target {
-                    found.finished = false;
-                    return Ok(false);
-                }
-                left = left.saturating_sub(read_cost(payload));
-                pacer.pause();
-                found.next = revision.next();
-                let removes_itself = header.tombstone && revision.main < target;
-                if header.previous.is_some() || removes_itself {
-                    let kv = KeyValueRef::decode(payload).map_err(|_| DamagedRow { revision })?;
-                    found.keys.push(kv.key.to_vec());
-                }
-                let itself = removes_itself.then_some(revision);
-                for row in header.previous.into_iter().chain(itself) {
-                    found.superseded.push(row);
-                    found.pages.insert(row.main / ROWS_PER_PAGE);
-                }
-                Ok(true)
-            },
-        );
+        let walked = snapshot.walk(from, target, |revision, header, payload| {
+            let full = left == 0
+                || found.superseded.len() >= most
+                || found.pages.len() >= self.shared.options.chunk_size(STEP_PAGES_MAX);
+            if full {
+                found.finished = false;
+                return Ok(false);
+            }
+            left = left.saturating_sub(read_cost(payload));
+            pacer.pause();
+            found.next = revision.next();
+            let removes_itself = header.tombstone && revision.main < target;
+            if header.previous.is_some() || removes_itself {
+                let kv = KeyValueRef::decode(payload).map_err(|_| DamagedRow { revision })?;
+                found.keys.push(kv.key.to_vec());
+            }
+            let itself = removes_itself.then_some(revision);
+            for row in header.previous.into_iter().chain(itself) {
+                found.superseded.push(row);
+                found.pages.insert(row.main / ROWS_PER_PAGE);
+            }
+            Ok(true)
+        });
         walked.or_else(ReadError::unless_mismatch)?;
         // Rows in order share their pages and their sections.
         found.superseded.sort_unstable();
@@ -214,14 +211,18 @@ impl Flusher {
     }
 
     fn remove(&mut self, step: &Step, target: i64) -> Result<u64, FlushError> {
+        // A tombstone at the target revision stays now, and the next compaction must read it again.
+        // So the durable cursor never enters that revision.
+        let cursor = step.next.min(Revision::new(target, 0));
+        let within_target = Some(step.next).filter(|next| !step.finished && *next > cursor);
         if step.superseded.is_empty() && !step.finished {
             // No commit is needed: after a crash these rows are read again.
-            self.durable.compaction_cursor = step.next;
+            (self.durable.compaction_cursor, self.within_target) = (cursor, within_target);
             return Ok(0);
         }
         let env = self.env();
         let mut txn = env.write_txn()?;
-        let mut deleted = 0;
+        let (mut deleted, mut removed_bytes) = (0, 0);
         let mut pacer = Pacer::start();
         let mut is_cold = false;
         let ahead = self.shared.options.chunk_size(REMOVALS_AHEAD);
@@ -231,25 +232,37 @@ impl Flusher {
                 read_ahead::removals(env.snapshot()?.page_tree(), revisions);
             }
             for &revision in revisions {
-                deleted += u64::from(txn.remove(revision)?);
+                if let Some(stored_bytes) = txn.remove(revision)? {
+                    deleted += 1;
+                    removed_bytes += env.space_of_row(stored_bytes);
+                }
                 pacer.pause();
             }
         }
         let mut durable = DurableState {
-            compaction_cursor: step.next,
+            compaction_cursor: cursor,
             ..self.durable.clone()
         };
         if step.finished {
             durable.physically_compacted = target;
-            // The next compaction must read the tombstones at this revision again.
             durable.compaction_cursor = Revision::new(target, 0);
         }
         txn.commit(&durable)?;
         let bytes = step.pages.len() as u64 * PAGE_BYTES;
         self.shared.long_reads.count_commit(bytes);
-        self.durable = durable;
-        self.update_sizes(&env)?;
+        (self.durable, self.within_target) = (durable, within_target);
+        self.count_removal(&env, removed_bytes)?;
         Ok(deleted)
+    }
+
+    fn count_removal(&self, env: &Arc<Environment>, removed_bytes: u64) -> Result<(), FlushError> {
+        let (in_use, stranded) = (&self.shared.in_use_bytes, &self.shared.stranded_bytes);
+        let before_bytes = in_use.load(Ordering::Relaxed);
+        self.update_sizes(env)?;
+        let freed_bytes = before_bytes.saturating_sub(in_use.load(Ordering::Relaxed));
+        let unfreed_bytes = stranded.load(Ordering::Relaxed) + removed_bytes;
+        stranded.store(unfreed_bytes.saturating_sub(freed_bytes), Ordering::Relaxed);
+        Ok(())
     }
 
     fn forget_in_index(&self, keys: &[Vec<u8>], target: i64) {

@@ -97,7 +97,7 @@ impl Flusher {
         AtomicCounters::add(&self.shared.counters.damaged_reads, old.damaged_reads());
         old.retire();
         self.retired.push(old);
-        self.update_sizes(&env)?;
+        self.update_sizes_of_copy(&env)?;
         self.remove_retired();
         AtomicCounters::add(&self.shared.counters.defragmentations, 1);
         Ok(Defragmented {

@@ -5,6 +5,7 @@
 //! durable revision, and only then old rows may leave memory. After a crash the store is in the
 //! state before or after a transaction, never between.
 
+use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -28,6 +29,8 @@ pub struct Flusher {
     pub(crate) hashing: Option<CompactionHash>,
     /// What the next such hash need not read again.
     pub(crate) hashed_rows: HashedRows,
+    /// Where physical compaction continues if it has stopped within its target revision.
+    pub(crate) within_target: Option<Revision>,
     pub(crate) checkpoints: Checkpoints,
     /// Alive while a defragmentation copies the store. Physical compaction waits meanwhile.
     pub(crate) copying: Weak<()>,
@@ -265,7 +268,7 @@ impl Flusher {
                 .recent_rows
                 .from(next)
                 .take(self.shared.keys_per_lock())
-                .cloned()
+                .map(Cow::into_owned)
                 .collect();
             drop(state);
 
@@ -309,7 +312,8 @@ impl Flusher {
             if dropped.is_empty() {
                 return;
             }
-            AtomicCounters::add(&self.shared.counters.rows_evicted, dropped.len() as u64);
+            let rows = dropped.iter().map(|run| u64::from(run.len())).sum();
+            AtomicCounters::add(&self.shared.counters.rows_evicted, rows);
         }
     }
 
@@ -327,6 +331,12 @@ impl Flusher {
 
     pub(crate) fn env(&self) -> Arc<Environment> {
         self.shared.state.read().env.clone()
+    }
+
+    /// The pages of a new copy are full.
+    pub(crate) fn update_sizes_of_copy(&self, env: &Arc<Environment>) -> Result<(), StorageError> {
+        self.shared.stranded_bytes.store(0, Ordering::Relaxed);
+        self.update_sizes(env)
     }
 
     pub(crate) fn update_sizes(&self, env: &Arc<Environment>) -> Result<(), StorageError> {

@@ -19,12 +19,16 @@ use bytes::{Bytes, BytesMut};
 use crate::index::{Cursor, KeyRange};
 use crate::reading::read_view::ReadView;
 use crate::reading::store::impl_read;
+use crate::row_run::Run;
 use crate::shared::{SealedEntry, Shared, TableChange};
-use crate::{KeyValueRef, Meta, Page, Query, Read, ReadError, Revision, Row, Stamp, Table};
+use crate::{KeyValueRef, Meta, Page, Query, Read, ReadError, Revision, Row, Rows, Stamp, Table};
 
 /// Rows are encoded into memory blocks of this size. Rows leave memory in the same order, so a
 /// block is freed as a whole. A payload longer than half a block gets its own allocation.
 const BLOCK_BYTES: usize = 32 << 10;
+
+/// So many tombstones in a row are packed together. Smaller deletions stay as they are.
+const PACKED_ROWS: usize = 1024;
 
 /// The one writer of a store.
 pub struct Writer {
@@ -37,7 +41,9 @@ pub struct Writer {
     compacted: i64,
     /// The first compaction of the current entry.
     first_compaction: Option<i64>,
-    rows: Vec<Row>,
+    runs: Vec<Run>,
+    /// How many of the last runs are single rows that can be packed together.
+    packable: usize,
     tables: Vec<TableChange>,
     stamp: Stamp,
 }
@@ -50,7 +56,7 @@ pub struct Sealed {
     /// The store's revision after the entry.
     pub last: i64,
     /// The entry's changes in order.
-    pub rows: Arc<[Row]>,
+    pub rows: Rows,
     /// The total size of the rows' payloads.
     pub payload_bytes: usize,
 }
@@ -67,7 +73,8 @@ impl Writer {
             published: revision,
             compacted,
             first_compaction: None,
-            rows: Vec::new(),
+            runs: Vec::new(),
+            packable: 0,
             tables: Vec::new(),
             stamp: Stamp::default(),
         }
@@ -182,7 +189,8 @@ impl Writer {
     /// `applied` is stored with the entry. [`Store::open`](crate::Store::open) returns it if this
     /// was the last flushed entry.
     pub fn seal(&mut self, position: u64, applied: Bytes) -> Sealed {
-        let rows: Arc<[Row]> = std::mem::take(&mut self.rows).into();
+        let runs = std::mem::take(&mut self.runs);
+        self.packable = 0;
         let entry = Arc::new(SealedEntry {
             position,
             applied,
@@ -190,12 +198,12 @@ impl Writer {
             compacted: self.compacted,
             first_compaction: self.first_compaction.take(),
             tables: std::mem::take(&mut self.tables),
-            row_bytes: rows.iter().map(Row::cost).sum(),
+            row_bytes: runs.iter().map(Run::cost).sum(),
         });
         assert!(self.published <= self.revision, "the revision goes back");
         assert!(
-            rows.last()
-                .is_none_or(|row| row.revision.main <= self.revision),
+            runs.last()
+                .is_none_or(|run| run.last().main <= self.revision),
             "a row is newer than its entry"
         );
         let first = self.published + 1;
@@ -203,7 +211,7 @@ impl Writer {
 
         // Readers ignore rows above the published revision, so most rows can be added before the
         // last lock.
-        let (ahead, last) = rows.split_at(rows.len().saturating_sub(self.shared.keys_per_lock()));
+        let (ahead, last) = runs.split_at(runs.len().saturating_sub(self.shared.keys_per_lock()));
         for some in ahead.chunks(self.shared.keys_per_lock()) {
             self.shared.state.write().recent_rows.append(some);
         }
@@ -216,14 +224,14 @@ impl Writer {
         state.compacted = self.compacted;
         state.queued_bytes += entry.cost() as u64;
         state.queue.push_back(entry);
-        state.index.trim(self.revision);
+        state.index.trim();
         drop(state);
 
         Sealed {
             first,
             last: self.revision,
-            payload_bytes: rows.iter().map(|row| row.payload.len()).sum(),
-            rows,
+            payload_bytes: runs.iter().map(Run::payload_bytes).sum(),
+            rows: Rows::of(runs),
         }
     }
 
@@ -236,13 +244,33 @@ impl Writer {
     ) {
         let payload = self.encode(kv);
         let previous = previous.map(|meta| meta.mod_revision);
-        self.rows.push(Row {
+        let row = Row {
             revision,
             previous,
             tombstone,
             payload,
             stamp: self.stamp.clone(),
-        });
+        };
+        let precedes = |last: &Row| last.revision.next() == revision && last.stamp == row.stamp;
+        self.packable = match self.runs.last() {
+            _ if !Run::can_pack(&row) => 0,
+            Some(Run::One(last)) if precedes(last) => self.packable + 1,
+            _ => 1,
+        };
+        self.runs.push(Run::One(row));
+        if self.packable == self.shared.options.chunk_size(PACKED_ROWS) {
+            self.pack();
+        }
+    }
+
+    fn pack(&mut self) {
+        let first = self.runs.len() - std::mem::take(&mut self.packable);
+        let packed = Run::pack(&self.runs[first..]);
+        self.runs.truncate(first);
+        self.runs.push(packed);
+        // The log of created and deleted keys must not grow with the deletion either. Readers count
+        // by a scan if it lacks a change.
+        self.shared.state.write().index.trim();
     }
 
     fn encode(&mut self, kv: &KeyValueRef<'_>) -> Bytes {
@@ -370,7 +398,7 @@ impl Txn<'_> {
         ReadView {
             shared: &self.writer.shared,
             latest: Some(self.latest()),
-            unpublished: &self.writer.rows,
+            unpublished: &self.writer.runs,
             compacted: self.writer.compacted,
         }
     }

@@ -37,6 +37,32 @@ fn a_tombstone_is_removed_by_the_first_compaction_above_its_revision() {
 }
 
 #[test]
+fn a_large_deletion_at_the_compaction_revision_is_removed_in_steps_that_survive_a_crash() {
+    let mut harness = Harness::new(Options {
+        checkpoint_min_rows: u64::MAX,
+        ..tiny()
+    });
+    (0..10).for_each(|key| harness.put(&format!("k{key}"), "v"));
+    harness.entry(&[Edit::Delete("k".into(), "l".into())]);
+    harness.compact_entry(12);
+    harness.flush(0);
+    while stored_revisions(&harness).len() == 20 {
+        harness.flusher.compact_step().expect("a step");
+    }
+    assert_eq!(stored_revisions(&harness).len(), 17);
+
+    let mut harness = harness.crash();
+    harness.compact_physically();
+    assert_eq!(stored_revisions(&harness), [12; 10]);
+    harness.put("z", "v");
+    harness.compact_entry(13);
+    harness.flush(0);
+    harness.compact_physically();
+    assert_eq!(stored_revisions(&harness), [13]);
+    harness.check();
+}
+
+#[test]
 fn a_tombstone_kept_by_one_compaction_is_removed_by_the_next() {
     let mut harness = with_a_deleted_key();
     for (compacted, left) in [(4, vec![4, 5]), (5, vec![5])] {

@@ -155,7 +155,8 @@ impl Harness {
             .rows
             .iter()
             .filter(|row| row.revision.main > before);
-        assert_eq!(sealed.rows[..], rows.cloned().collect::<Vec<_>>());
+        let sealed_rows = Vec::from_iter(sealed.rows.iter().map(|row| row.into_owned()));
+        assert_eq!(sealed_rows, Vec::from_iter(rows.cloned()));
         self.sealed.push(self.model.clone());
         self.model.first_compaction = None;
     }

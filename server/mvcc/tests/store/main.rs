@@ -21,5 +21,6 @@ mod power_loss;
 mod random_programs;
 mod scans;
 mod steps;
+mod superseded;
 mod threads;
 mod version_sizes;

@@ -91,6 +91,34 @@ fn a_watcher_whose_previous_values_can_never_fit_is_cancelled_alone() {
 }
 
 #[test]
+fn an_oversized_revision_is_encoded_once_and_waits_for_the_memory_that_it_lacks() {
+    let limits = Limits {
+        revision_bytes: 10,
+        ..Limits::new(0)
+    };
+    let pool = Pool::new(32 << 20);
+    let member = filled(limits, &pool);
+    let streams = [watch(&member, true), watch(&member, true)];
+    let catch_up = |stream| {
+        assert!(drain(stream).is_empty());
+        assert!(member.model.finish_read());
+    };
+    // The first attempt reserves 4 MiB, and the events take 5 MB.
+    let taken = pool.charge(pool.limit_bytes() - (9 << 19));
+    delete_all(&member);
+    catch_up(&streams[0]);
+    assert!(drain(&streams[0]).is_empty() && pool.is_short());
+
+    drop(taken);
+    streams.iter().for_each(catch_up);
+    let unsent = streams.each_ref().map(take);
+    assert!((DELETED_BYTES..DELETED_BYTES + VALUE_BYTES).contains(&pool.used_bytes()));
+    for messages in unsent {
+        assert_is_the_deletion(&decode(messages));
+    }
+}
+
+#[test]
 fn a_long_batch_for_many_streams_overfills_each_only_by_a_few_events() {
     let limits = Limits {
         shard_bytes: 1 << 20,

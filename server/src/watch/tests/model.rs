@@ -187,6 +187,15 @@ impl History for Model {
         Ok(Some(rows))
     }
 
+    fn part_of_revision(&self, from: Revision, _: usize) -> Result<Vec<Row>, ReadError> {
+        let rows = self.events(from.main, from.main, 0, usize::MAX)?;
+        let rest = rows
+            .into_iter()
+            .flatten()
+            .filter(|row| row.revision >= from);
+        Ok(rest.take(2).collect())
+    }
+
     fn row(&self, revision: Revision) -> Result<Option<Row>, ReadError> {
         let inner = self.0.borrow();
         let found = inner.rows.iter().find(|row| row.revision == revision);

@@ -238,6 +238,7 @@ fn tiny() -> Limits {
         message_bytes: 200,
         fragment_bytes: 150,
         shared_bytes: 120,
+        revision_bytes: 150,
         ..Limits::new(0)
     }
 }

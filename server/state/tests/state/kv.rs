@@ -117,7 +117,7 @@ fn each_record_of_an_entry_has_its_own_outcome_and_a_refused_one_changes_nothing
         (
             applied.sealed.first,
             applied.sealed.last,
-            applied.sealed.rows.len()
+            applied.sealed.rows.iter().count()
         ),
         (2, 3, 2)
     );

@@ -502,6 +502,8 @@ impl Task {
     fn install(&mut self, imported: Imported) -> io::Result<()> {
         let installed = io_result(self.flusher.install(imported), self.store.dir())?;
         self.flushed = installed.position;
+        // The sender may have been in the middle of a compaction.
+        self.next_step = Some(Instant::now());
         *self.shared.last_flush.lock() = installed.applied;
         Ok(())
     }

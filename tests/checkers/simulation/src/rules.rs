@@ -146,7 +146,7 @@ impl Facts {
             None => {
                 self.history.entries.insert(index, Entry { term, digest });
                 for row in applied.sealed.rows.iter() {
-                    if let Some(number) = write_number(row) {
+                    if let Some(number) = write_number(&row) {
                         self.check_once(number, row.revision.main);
                         self.check_not_abandoned(number, term);
                     }
