@@ -267,6 +267,11 @@ impl Config {
         self.max_request_bytes + MESSAGE_OVERHEAD_BYTES
     }
 
+    /// The memory that the deletions of one request may take until they are flushed.
+    pub(crate) fn max_deletion_bytes(&self) -> u64 {
+        self.memory_budget_bytes as u64 + self.consensus.unflushed_limit_bytes
+    }
+
     /// The number of threads that serve clients.
     pub(crate) fn shard_count(&self) -> usize {
         match self.shards {

@@ -174,7 +174,7 @@ impl From<Undecodable> for GrpcStatus {
     /// A transaction nested too deeply has more operations than any limit allows.
     fn from(error: Undecodable) -> Self {
         match error {
-            Undecodable::TooDeep => Refusal::TooManyOps.into(),
+            Undecodable::TooDeep | Undecodable::TooManyOps => Refusal::TooManyOps.into(),
             Undecodable::Malformed(error) => Self::undecodable(&error),
         }
     }
@@ -203,6 +203,9 @@ impl From<Refusal> for GrpcStatus {
             }
             Refusal::RequestTooLarge => {
                 Self::of(InvalidArgument, "etcdserver: request is too large")
+            }
+            Refusal::DeletionTooLarge { .. } => {
+                Self::new(InvalidArgument, format!("etcdserver: {refusal}"))
             }
             Refusal::BadMemberUrls => {
                 Self::of(InvalidArgument, "etcdserver: given member URLs are invalid")

@@ -16,6 +16,10 @@ use prost_types::Timestamp;
 
 use crate::rpc::KvOperation;
 
+/// Stands for `--max-txn-ops` when a transaction is decoded for the log. A far larger one is logged
+/// without its content, because it may have been refused for the memory that decoding takes.
+const LOGGED_TXN_OPS: usize = 32;
+
 /// A finished call.
 pub(super) struct Stats<'a> {
     pub(super) path: &'a str,
@@ -83,7 +87,7 @@ pub(super) fn warn_of_read(stats: &Stats<'_>, expected: Duration) -> bool {
         Some(KvOperation::Range) => RangeRequest::decode(request)
             .map(|request| ("read-only range ", loggable::range(&request)))
             .ok(),
-        Some(KvOperation::Txn) => nesting::decode_txn(&request)
+        Some(KvOperation::Txn) => nesting::decode_request(&request, LOGGED_TXN_OPS)
             .ok()
             .filter(txn::is_read_only)
             .map(|request| ("read-only txn ", loggable::txn(&request))),
@@ -159,7 +163,7 @@ fn sizes(stats: &Stats<'_>) -> Option<Sizes> {
         }
         KvOperation::Txn => {
             let succeeded = TxnResponse::decode(stats.response).ok()?.succeeded;
-            let request = nesting::decode_txn(&request).ok()?;
+            let request = nesting::decode_request(&request, LOGGED_TXN_OPS).ok()?;
             let branch = if succeeded {
                 &request.success
             } else {

@@ -15,9 +15,9 @@ use prost::Message;
 use super::client_requests::ClientRequests;
 use super::decode_in_stream;
 use super::lock_queue::{
-    LockQueue, Turn, proclaim, resign, session_error, session_lease, wait_failed, without_code,
+    LockQueue, Turn, proclaim, resign, session_error, session_lease, wait_failed,
 };
-use super::waiting_call::{WaitingCall, respond_to_unary};
+use super::waiting_call::{WaitingCall, respond_to_unary, without_code};
 use crate::error::{Code, GrpcStatus};
 use crate::member::cluster_role::RoleMonitor;
 use crate::member::local_member::LocalMember;

@@ -17,7 +17,7 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_state::{
-    Refusal, Reply, ResponseBudget, check, dry_run, history, nesting, quota, txn,
+    Refusal, Reply, ResponseBudget, check, deletions, dry_run, history, nesting, quota, txn,
 };
 
 use super::pending_reads::{PendingReads, overdue};
@@ -35,7 +35,7 @@ use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
 use crate::threads::task::spawn_local;
 
-/// The record of a write, and the write as a transaction if its response may have many rows.
+/// The record of a write, and the write as a transaction if it may return or delete many rows.
 type Write = (Record, Option<TxnRequest>);
 
 /// The KV service of one shard.
@@ -99,7 +99,8 @@ impl Kv {
             let request: DeleteRangeRequest = decode(&message)?;
             check::delete_range(&request)?;
             let record = kv.member.record(RecordKind::DeleteRange, message)?;
-            Ok((record, request.prev_kv.then(|| as_txn(request))))
+            let has_range = !request.range_end.is_empty();
+            Ok((record, has_range.then(|| as_txn(request))))
         });
     }
 
@@ -153,7 +154,8 @@ impl Kv {
     }
 
     /// Proposes a record for the caller. Permissions are checked when the record is applied. A
-    /// write whose response may be large first waits for the memory, or is refused.
+    /// write whose response may be large first waits for the memory, or is refused. So is
+    /// one that deletes too much.
     fn submit(&self, (mut record, request): Write, metadata: Metadata, responder: Responder) {
         let deadline = metadata.deadline();
         record.author = Some(history::from_address(metadata.address));
@@ -165,7 +167,8 @@ impl Kv {
             responder,
             move |kv, caller, responder| {
                 caller.sign(&mut record);
-                let Some(request) = request.filter(dry_run::is_needed) else {
+                let is_large = |it: &TxnRequest| dry_run::is_needed(it) || deletions::has_range(it);
+                let Some(request) = request.filter(is_large) else {
                     return kv.proposals.submit(record, responder, deadline);
                 };
 
@@ -173,7 +176,7 @@ impl Kv {
                 kv.store_reads.read(
                     responder,
                     move |member: &LocalMember, response_budget: &mut ResponseBudget| {
-                        measure_response(member, &request, &caller, response_budget)
+                        measure(member, &request, &caller, response_budget)
                     },
                     move |(), responder| proposals.submit(record, responder, deadline),
                 );
@@ -205,7 +208,7 @@ impl Kv {
     }
 
     fn read_txn(&self, message: &Bytes, metadata: &Metadata) -> Result<TxnRequest, Refused> {
-        let request = nesting::decode_txn(message)?;
+        let request = nesting::decode_request(message, self.member.config.max_txn_ops)?;
         if let Err(refused) = gate::check(&self.member, Needs::Primary, metadata)
             && !txn::is_serializable(&request)
         {
@@ -287,19 +290,24 @@ fn as_txn(request: DeleteRangeRequest) -> TxnRequest {
     }
 }
 
-/// Adds the size of a write's response to `response_budget`. The size is not revealed to a caller
-/// without permission, whose write is refused when it is applied.
-fn measure_response(
+/// Checks the size of a write's deletions, and adds that of its response to `response_budget`. No
+/// size is revealed to a caller without permission, whose write is refused when it is applied.
+fn measure(
     member: &LocalMember,
     request: &TxnRequest,
     caller: &Caller,
     response_budget: &mut ResponseBudget,
 ) -> Result<(), Refusal> {
     let reader = &member.reader;
-    match caller.permit(reader, |_, caller| reader.permit_txn(caller, request)) {
-        Ok(()) => dry_run::measure_response(&reader.store().view(), request, response_budget),
-        Err(_) => Ok(()),
+    let permitted = caller.permit(reader, |_, caller| reader.permit_txn(caller, request));
+    if permitted.is_err() {
+        return Ok(());
     }
+    deletions::check(reader.store(), request, member.config.max_deletion_bytes())?;
+    if !dry_run::is_needed(request) {
+        return Ok(());
+    }
+    dry_run::measure_response(&reader.store().view(), request, response_budget)
 }
 
 /// Executes a read-only transaction.

@@ -17,10 +17,11 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::Urgency;
-use keystead_state::{Auth, Refusal, check};
+use keystead_state::{Auth, Refusal, ResponseBudget, check};
 use prost::Message;
 use tokio::time::Instant;
 
+use super::store_reads::StoreReads;
 use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
 use crate::cluster::renewals::Renewals;
@@ -58,6 +59,7 @@ pub(super) struct Lease {
     lessor: Arc<Lessor>,
     renewals: Renewals,
     proposals: Rc<Proposals>,
+    store_reads: Rc<StoreReads>,
 }
 
 impl Lease {
@@ -69,6 +71,7 @@ impl Lease {
         let limit = member.config.request_timeout();
         let renewals = Renewals::new(member.consensus.clone(), lessor.clone(), limit);
         Self {
+            store_reads: StoreReads::new(member.clone()),
             member,
             lessor,
             renewals,
@@ -96,11 +99,26 @@ impl Lease {
         call.unary(move |message, metadata, responder| {
             spawn_local(async move {
                 match lease.find_time_to_live(&message, &metadata).await {
-                    Ok(response) => responder.respond(framed(&response)),
+                    Ok((response, true)) => lease.respond_with_keys(response, responder),
+                    Ok((response, false)) => responder.respond(framed(&response)),
                     Err(status) => responder.refuse(&status),
                 }
             });
         });
+    }
+
+    /// A lease may have any number of keys, so they count in the memory budget.
+    fn respond_with_keys(&self, response: LeaseTimeToLiveResponse, responder: Responder) {
+        let read = move |member: &LocalMember, response_budget: &mut ResponseBudget| {
+            member
+                .reader
+                .measure_lease_keys(response.id, response_budget)?;
+            Ok(framed(&LeaseTimeToLiveResponse {
+                keys: member.reader.lease_keys(response.id),
+                ..response.clone()
+            }))
+        };
+        self.store_reads.respond(responder, read);
     }
 
     pub(super) fn leases(&self, call: Call) {
@@ -175,11 +193,12 @@ impl Lease {
         );
     }
 
+    /// Returns the response without keys, and whether it must get them.
     async fn find_time_to_live(
         &self,
         message: &Bytes,
         metadata: &Metadata,
-    ) -> Result<LeaseTimeToLiveResponse, GrpcStatus> {
+    ) -> Result<(LeaseTimeToLiveResponse, bool), GrpcStatus> {
         let LeaseTimeToLiveRequest { id, keys } = decode(message)?;
         let caller = self.member.require_user(metadata).await?;
         // No lease has this id. It is the readiness probe of our clients, which gRPC proxies forward.
@@ -201,18 +220,14 @@ impl Lease {
             let reader = &self.member.reader;
             caller.permit(reader, |_, caller| reader.permit_lease_read(caller, id))?;
         }
-        let keys = keys && found.is_some();
-        Ok(LeaseTimeToLiveResponse {
+        let response = LeaseTimeToLiveResponse {
             header: Some(self.member.header()),
             id,
             ttl: found.map_or(-1, |lease| lease.remaining_secs),
             granted_ttl: found.map_or(0, |lease| lease.granted_secs),
-            keys: if keys {
-                self.member.reader.lease_keys(id)
-            } else {
-                Vec::new()
-            },
-        })
+            keys: Vec::new(),
+        };
+        Ok((response, keys && found.is_some()))
     }
 
     async fn serve(self, metadata: Metadata, mut incoming: Incoming, mut outgoing: Outgoing) {

@@ -7,8 +7,7 @@ use std::time::Duration;
 use prost::Message;
 
 use super::decode;
-use super::lock_queue::without_code;
-use crate::error::GrpcStatus;
+use crate::error::{Code, GrpcStatus};
 use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
 use crate::threads::task::spawn_local;
@@ -86,4 +85,15 @@ where
             }
         });
     });
+}
+
+/// Replaces the code of an error by UNKNOWN. etcd's Lock and Election go through its own client,
+/// which loses the codes of errors and keeps the texts. A refusal by role keeps its code, so that
+/// clients try another endpoint.
+pub(super) fn without_code(status: GrpcStatus) -> GrpcStatus {
+    match status.code {
+        Code::Cancelled | Code::DeadlineExceeded => status,
+        _ if status.role.is_some() => status,
+        _ => GrpcStatus::new(Code::Unknown, status.message),
+    }
 }

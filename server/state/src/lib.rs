@@ -35,6 +35,7 @@ mod table;
 pub use alarm::AlarmChange;
 pub use apply::{Applied, State};
 pub use auth::{Auth, AuthChange, Caller};
+pub use costs::deletions;
 pub use costs::dry_run;
 pub use costs::quota;
 pub use costs::quota::Limits;

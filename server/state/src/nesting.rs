@@ -5,12 +5,14 @@
 //! decoded again by this module. Both the service that receives a transaction and the applier use
 //! it, so that the applier can read whatever the service accepted.
 
+use std::ops::RangeInclusive;
+
 use bytes::{Buf, Bytes};
 use keystead_proto::etcdserverpb::request_op::Request;
 use keystead_proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use prost::encoding::{self, DecodeContext, WireType, decode_key, skip_field};
+use prost::encoding::{self, DecodeContext, decode_key, skip_field};
 use prost::{DecodeError, Message};
 
 /// How many transactions may be nested in each other. Each needs at least one of the allowed
@@ -18,21 +20,73 @@ use prost::{DecodeError, Message};
 /// levels would need more stack.
 pub const MAX_NESTED_TXNS: usize = 256;
 
+/// A request may have so many times the operations of one path in all its branches together. A
+/// decoded operation takes about 100 bytes, an encoded one as few as two.
+const PATHS_PER_REQUEST: usize = 1024;
+
 /// Why a message could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Undecodable {
     /// More than [`MAX_NESTED_TXNS`] transactions are nested in each other.
     #[error("transactions are nested too deep")]
     TooDeep,
+    /// A client's transaction has too many operations to decode them.
+    #[error("the transaction has too many operations")]
+    TooManyOps,
     /// The bytes are not a valid message.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
 }
 
-/// Decodes a transaction. Its keys and values share the memory of `message`.
+/// Like [`decode_txn`], for a client's request. It counts the operations before it allocates them.
+/// `max_ops` is the limit of [`crate::requests::check::txn`].
 ///
 /// # Errors
 /// Every kind of [`Undecodable`].
+pub fn decode_request(message: &Bytes, max_ops: usize) -> Result<TxnRequest, Undecodable> {
+    let most = max_ops.saturating_mul(PATHS_PER_REQUEST);
+    if message.len() / 2 > most && count_ops(message.clone(), MAX_NESTED_TXNS)? > most {
+        return Err(Undecodable::TooManyOps);
+    }
+    decode_txn(message)
+}
+
+/// The compares and operations of a transaction and of those in it.
+fn count_ops(mut message: Bytes, levels: usize) -> Result<usize, Undecodable> {
+    let below = levels.checked_sub(1).ok_or(Undecodable::TooDeep)?;
+    let mut count = 0;
+    while let Some((tag, mut op)) = next_field(&mut message, 1..=3)? {
+        count += 1;
+        while tag != 1
+            && let Some((_, txn)) = next_field(&mut op, 4..=4)?
+        {
+            count += count_ops(txn, below)?;
+        }
+    }
+    Ok(count)
+}
+
+/// Takes the next field with one of these tags, all of which are messages.
+fn next_field(
+    message: &mut Bytes,
+    tags: RangeInclusive<u32>,
+) -> Result<Option<(u32, Bytes)>, DecodeError> {
+    while message.has_remaining() {
+        let (tag, wire_type) = decode_key(message)?;
+        if tags.contains(&tag) {
+            let mut field = Bytes::new();
+            encoding::bytes::merge(wire_type, &mut field, message, DecodeContext::default())?;
+            return Ok(Some((tag, field)));
+        }
+        skip_field(wire_type, tag, message, DecodeContext::default())?;
+    }
+    Ok(None)
+}
+
+/// Decodes a transaction. Its keys and values share the memory of `message`.
+///
+/// # Errors
+/// [`Undecodable::TooDeep`] and [`Undecodable::Malformed`].
 pub fn decode_txn(message: &Bytes) -> Result<TxnRequest, Undecodable> {
     TxnRequest::decode(message.clone()).or_else(|_| nested(message.clone(), MAX_NESTED_TXNS))
 }
@@ -40,20 +94,11 @@ pub fn decode_txn(message: &Bytes) -> Result<TxnRequest, Undecodable> {
 fn nested(mut message: Bytes, levels: usize) -> Result<TxnRequest, Undecodable> {
     let below = levels.checked_sub(1).ok_or(Undecodable::TooDeep)?;
     let mut txn = TxnRequest::default();
-    while message.has_remaining() {
-        let (tag, wire_type) = decode_key(&mut message)?;
+    while let Some((tag, field)) = next_field(&mut message, 1..=3)? {
         match tag {
-            1 => {
-                let compare = field(wire_type, &mut message)?;
-                txn.compare.push(Compare::decode(compare)?);
-            }
-            2 => txn
-                .success
-                .push(op(field(wire_type, &mut message)?, below)?),
-            3 => txn
-                .failure
-                .push(op(field(wire_type, &mut message)?, below)?),
-            _ => skip_field(wire_type, tag, &mut message, DecodeContext::default())?,
+            1 => txn.compare.push(Compare::decode(field)?),
+            2 => txn.success.push(op(field, below)?),
+            _ => txn.failure.push(op(field, below)?),
         }
     }
     Ok(txn)
@@ -61,13 +106,7 @@ fn nested(mut message: Bytes, levels: usize) -> Result<TxnRequest, Undecodable> 
 
 fn op(mut message: Bytes, levels: usize) -> Result<RequestOp, Undecodable> {
     let mut request = None;
-    while message.has_remaining() {
-        let (tag, wire_type) = decode_key(&mut message)?;
-        if !(1..=4).contains(&tag) {
-            skip_field(wire_type, tag, &mut message, DecodeContext::default())?;
-            continue;
-        }
-        let field = field(wire_type, &mut message)?;
+    while let Some((tag, field)) = next_field(&mut message, 1..=4)? {
         request = Some(match tag {
             1 => Request::RequestRange(RangeRequest::decode(field)?),
             2 => Request::RequestPut(PutRequest::decode(field)?),
@@ -76,12 +115,6 @@ fn op(mut message: Bytes, levels: usize) -> Result<RequestOp, Undecodable> {
         });
     }
     Ok(RequestOp { request })
-}
-
-fn field(wire_type: WireType, message: &mut Bytes) -> Result<Bytes, DecodeError> {
-    let mut field = Bytes::new();
-    encoding::bytes::merge(wire_type, &mut field, message, DecodeContext::default())?;
-    Ok(field)
 }
 
 #[cfg(test)]
@@ -187,6 +220,17 @@ mod tests {
         for depth in [MAX_NESTED_TXNS + 1, 100_000] {
             assert_eq!(decode_txn(&deep(depth)), Err(Undecodable::TooDeep));
         }
+    }
+
+    #[test]
+    fn the_operations_of_all_branches_are_counted_before_they_are_decoded() {
+        let request = |ops| {
+            let inner = of(Vec::new(), vec![RequestOp::default(); ops]);
+            let outer = of(vec![op_of(Request::RequestTxn(inner))], Vec::new());
+            decode_request(&outer.encode_to_vec().into(), 2).map(drop)
+        };
+        assert_eq!(request(2045), Ok(()));
+        assert_eq!(request(2046), Err(Undecodable::TooManyOps));
     }
 
     #[test]

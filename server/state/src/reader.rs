@@ -17,9 +17,10 @@ use crate::alarm::{Alarms, Effect};
 use crate::auth::{Authorizer, CurrentAuth, FIRST_REVISION};
 use crate::lease::LeaseTable;
 use crate::member::Members;
+use crate::response_budget::ROW_BYTES;
 use crate::standby::lineage::{self, Lineage};
 use crate::table::ALARM;
-use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, RoleState};
+use crate::{Auth, Caller, LeaseInfo, Limits, OpenError, Refusal, ResponseBudget, RoleState};
 
 /// Reads the replicated state. Cheap to clone.
 #[derive(Clone)]
@@ -142,6 +143,23 @@ impl Reader {
     /// The keys attached to a lease, in order. Empty if the lease does not exist.
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
         self.shared.lease_table.keys(id)
+    }
+
+    /// Counts the [keys of a lease](Self::lease_keys) in `response_budget`, without collecting them.
+    ///
+    /// # Errors
+    /// [`Refusal::ResponseTooLarge`].
+    pub fn measure_lease_keys(
+        &self,
+        id: i64,
+        response_budget: &mut ResponseBudget,
+    ) -> Result<(), Refusal> {
+        let mut keys = self.shared.lease_table.keys_after(id, None);
+        while !keys.is_empty() && response_budget.wants_more() {
+            response_budget.spend(keys.iter().map(|key| key.len() + ROW_BYTES).sum());
+            keys = self.shared.lease_table.keys_after(id, keys.last());
+        }
+        response_budget.check()
     }
 
     /// Whether a lease dates from before writes were lost, so that it must not be renewed.

@@ -34,6 +34,15 @@ pub enum Refusal {
     /// The encoded request is too large.
     #[error("the request is too large")]
     RequestTooLarge,
+    /// The request deletes more keys than fit into this member's memory.
+    #[error(
+        "request is too large: it deletes more than the {keys} keys that fit into the member's memory at once; \
+         delete smaller ranges, or raise --memory-budget-bytes"
+    )]
+    DeletionTooLarge {
+        /// So many of its keys would fit.
+        keys: u64,
+    },
 
     // The request names something that does not exist, or already exists.
     /// The revision was compacted. Read at a newer one.

@@ -5,6 +5,7 @@ mod budget;
 mod bursts;
 mod connections;
 mod container;
+mod deletions;
 mod writers;
 
 use std::fs;

@@ -12,7 +12,7 @@ use keystead_proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op
 pub const DEFAULT_BYTES: u64 = 2 << 30;
 
 /// The cost of a key beside its own bytes and its value's.
-const KEY_OVERHEAD_BYTES: u64 = 256;
+pub const KEY_OVERHEAD_BYTES: u64 = 256;
 
 /// The cost of granting a lease.
 pub const LEASE_COST: u64 = 64;
