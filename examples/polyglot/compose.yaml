@@ -13,8 +13,6 @@ x-settings: &settings
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
   ETCD_INITIAL_CLUSTER: m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380
   ETCD_INITIAL_CLUSTER_STATE: auto
-  KEYSTEAD_DEFAULT_AUTO_COMPACTION_RETENTION: 1h
-  KEYSTEAD_DEFAULT_AUTO_DISARM_NOSPACE: "true"
 
 x-application: &application
   image: keystead-polyglot

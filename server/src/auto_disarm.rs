@@ -32,7 +32,7 @@ struct Progress {
     has_warned: bool,
 }
 
-/// Runs until the member stops. Returns at once without the flag.
+/// Runs until the member stops. Returns at once if the flag is false.
 pub(crate) async fn run(member: Arc<LocalMember>) {
     if !member.config.auto_disarm_nospace {
         return;
@@ -54,8 +54,15 @@ async fn check(member: &LocalMember, progress: &mut Progress) -> Result<(), Refu
     let (reader, own) = (&member.reader, member.headers.member_id());
     let alarmed = alarmed_ids(member);
     let margin_bytes = reader.quota().map_or(0, |quota| quota.div_ceil(FREE_PART));
-    // A standby applies whatever its source has admitted.
-    let is_nearly_full = member.role() == Role::Primary && reader.over_quota(margin_bytes);
+    let is_nearly_full = match (member.role(), reader.quota()) {
+        (Role::Primary, _) => reader.over_quota(margin_bytes),
+        // A load may take twice the quota, because it holds the old state and the new one.
+        (Role::Loading, Some(quota)) => {
+            reader.store().sizes().logical_bytes / 2 + margin_bytes >= quota
+        }
+        // A standby applies whatever its source has admitted.
+        _ => false,
+    };
     if is_nearly_full && !progress.has_checked && !alarmed.is_empty() && !alarmed.contains(&own) {
         propose(member, AlarmAction::Activate, own).await?;
     }

@@ -19,7 +19,6 @@ use keystead_state::{Refusal, history};
 use prost::Message;
 
 use crate::config::AutoCompaction;
-use crate::default_retention;
 use crate::member::local_member::LocalMember;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
@@ -33,18 +32,9 @@ const PAUSE_PART: u32 = 10;
 
 /// Compacts on schedule, for ever.
 pub async fn run(member: Arc<LocalMember>) {
-    let mut compaction = member.config.auto_compaction;
-    if let Some(retention) = member.config.new_cluster_retention {
-        default_retention::until_applicable(&member, retention).await;
-        compaction = AutoCompaction::Periodic(retention);
-    }
-    if let AutoCompaction::Periodic(retention) = compaction {
-        member.consensus.announce_retention(retention);
-    }
-
     // The first sample must not be that of a member which has yet to catch up.
     while member.auth_confirmed(HOUR).await.is_err() {}
-    let Some(mut schedule) = Schedule::new(compaction, Instant::now()) else {
+    let Some(mut schedule) = Schedule::new(member.config.auto_compaction, Instant::now()) else {
         return;
     };
     loop {
@@ -263,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_compacted_by_default() {
+    fn nothing_is_scheduled_without_a_retention() {
         assert!(Schedule::new(AutoCompaction::Off, Instant::now()).is_none());
     }
 }

@@ -115,9 +115,8 @@ pub struct Config {
     pub watch_progress_interval: Duration,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
-    /// A package's default for periodic compaction. It applies only if this member has created its
-    /// cluster, or if another member keeps no more history than this.
-    pub new_cluster_retention: Option<Duration>,
+    /// Whether the member compacts the oldest history when its store nears the quota.
+    pub compacts_early: bool,
     /// Whether the member disarms its alarm NOSPACE when it has room again.
     pub auto_disarm_nospace: bool,
     /// Whether a standby, and a member that lags or has no leader, sends all clients away at once.
@@ -239,7 +238,7 @@ pub struct WarnAfter {
 /// Automatic compaction, as in etcd's `--auto-compaction-mode` and `--auto-compaction-retention`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoCompaction {
-    /// History is kept until a client compacts it.
+    /// Nothing is compacted on a schedule.
     Off,
     /// Keeps the history of this much time.
     Periodic(Duration),
@@ -322,7 +321,7 @@ impl Config {
 }
 
 impl Default for Config {
-    /// etcd's defaults: one member named `default` on etcd's usual ports of this host.
+    /// One member named `default` on etcd's usual ports of this host.
     fn default() -> Self {
         let bootstrap = keystead_bootstrap::Config::default();
         Self {
@@ -359,8 +358,8 @@ impl Default for Config {
             max_concurrent_streams: u32::MAX,
             watch_progress_interval: Duration::from_secs(600),
             auto_compaction: AutoCompaction::Off,
-            new_cluster_retention: None,
-            auto_disarm_nospace: false,
+            compacts_early: true,
+            auto_disarm_nospace: true,
             prefer_failover: false,
             drain_timeout: Duration::from_secs(5),
             reported_version: REPORTED_VERSION.into(),

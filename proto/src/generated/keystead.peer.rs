@@ -274,9 +274,6 @@ pub struct Pong {
     /// The members that passed the probe.
     #[prost(uint64, repeated, tag = "7")]
     pub reached: ::prost::alloc::vec::Vec<u64>,
-    /// The history that the sender keeps when it leads. 0 if it has no periodic compaction, and before 0.3.0.
-    #[prost(uint64, tag = "8")]
-    pub retention_ms: u64,
     /// The number of the sender's condition. 0 from releases before 0.4.0.
     #[prost(uint32, tag = "9")]
     pub condition: u32,

@@ -16,21 +16,9 @@ use crate::security_settings::concerns_security;
 use crate::unknown_settings::intended_flag;
 use crate::value::{self, Kind};
 
-/// A default for the retention that leaves the history of an existing cluster alone.
-const NEW_CLUSTER_RETENTION: &str = "KEYSTEAD_DEFAULT_NEW_CLUSTER_RETENTION";
-
 /// The environment variables with which a package changes the default of a flag. The flag's
 /// `ETCD_*` variable cannot do that, because it stops the start if the operator sets the flag too.
-const DEFAULTS: [(&str, &str); 5] = [
-    (
-        "KEYSTEAD_DEFAULT_AUTO_COMPACTION_RETENTION",
-        "auto-compaction-retention",
-    ),
-    (NEW_CLUSTER_RETENTION, "auto-compaction-retention"),
-    (
-        "KEYSTEAD_DEFAULT_AUTO_DISARM_NOSPACE",
-        "auto-disarm-nospace",
-    ),
+const DEFAULTS: [(&str, &str); 2] = [
     ("KEYSTEAD_DEFAULT_DATA_DIR", "data-dir"),
     ("KEYSTEAD_DEFAULT_DRAIN_TIMEOUT", "drain-timeout"),
 ];
@@ -304,7 +292,6 @@ fn read_defaults(
         if let (Some(text), None) = (variables.get(variable), flags.get(name)) {
             let taken = flags.take(name, text, Origin::Variable);
             taken.map_err(|_| format!("invalid value {text:?} for {variable}"))?;
-            flags.is_retention_for_new_cluster |= variable == NEW_CLUSTER_RETENTION;
         }
     }
     Ok(())
@@ -406,39 +393,25 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_overrides_the_defaults_of_the_debian_package_and_of_compose() {
-        let debian = include_str!("../../../packaging/debian/default-compaction");
-        let compose = include_str!("../../../examples/polyglot/compose.yaml").replace('"', "");
+    fn the_operator_overrides_the_defaults_of_the_systemd_unit() {
         let unit = include_str!("../../../packaging/keystead.service");
         assert!(!unit.contains("Environment=ETCD_"));
-        let unit = unit.replace("Environment=", "");
-        let compaction = [
-            ("auto-compaction-retention", "1h", "0"),
-            ("auto-disarm-nospace", "true", "false"),
-        ];
-        let service = [
+        let lines = unit
+            .lines()
+            .filter_map(|it| it.strip_prefix("Environment="));
+        let packaged = Vec::from_iter(lines.filter_map(|it| it.split_once('=')));
+        for (name, default, own) in [
             ("data-dir", "/var/lib/keystead", "/data"),
             ("drain-timeout", "30s", "60s"),
-        ];
-        for (file, separator, settings) in [
-            (debian, "=", compaction),
-            (&compose, ": ", compaction),
-            (&unit, "=", service),
         ] {
-            let lines = file
-                .lines()
-                .filter(|line| line.contains("KEYSTEAD_DEFAULT_"));
-            let packaged = Vec::from_iter(lines.filter_map(|it| it.trim().split_once(separator)));
-            for (name, default, own) in settings {
-                let check = |args: &[&str], variables: &[(&str, &str)], expected| {
-                    // systemd lets an environment file override the variables of a drop-in.
-                    let read = flags(args, &[variables, &packaged].concat());
-                    assert_eq!(read.expect("valid").get(name), Some(expected));
-                };
-                check(&[], &[], default);
-                check(&[&format!("--{name}={own}")], &[], own);
-                check(&[], &[(&variable(name), own)], own);
-            }
+            let check = |args: &[&str], variables: &[(&str, &str)], expected| {
+                // systemd lets an environment file override the variables of a drop-in.
+                let read = flags(args, &[variables, &packaged].concat());
+                assert_eq!(read.expect("valid").get(name), Some(expected));
+            };
+            check(&[], &[], default);
+            check(&[&format!("--{name}={own}")], &[], own);
+            check(&[], &[(&variable(name), own)], own);
         }
     }
 

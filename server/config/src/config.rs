@@ -28,11 +28,11 @@ pub fn build(flags: &FlagSet, defaults: Defaults) -> Result<Config, ConfigError>
     flags::monitoring::apply(flags, &mut config)?;
     flags::discovery::apply(flags, &mut config)?;
     flags::features::apply(flags, gates, &mut config)?;
-    flags::auto_compaction::apply(flags, &mut config)?;
+    flags::auto_compaction::apply(flags, defaults, &mut config)?;
     flags::logging::apply(flags, &mut config);
     flags::http::apply(flags, &mut config)?;
     flags::auth::apply(flags, &mut config)?;
-    flags::keystead::apply(flags, gates, &mut config)?;
+    flags::keystead::apply(flags, gates, defaults, &mut config)?;
     flags::clustering::apply(flags, gates, defaults, &mut config)?;
 
     let mistakes = mistakes(flags, &config);
@@ -287,7 +287,7 @@ mod tests {
             ("cors", &[a, b], b),
             ("cors", &[&both, b], &both),
             ("cors", &[a, "*"], "*"),
-            ("auto-compaction-retention", &[""], "0"),
+            ("auto-compaction-retention", &["0", ""], ""),
             ("warning-unary-request-duration", &["0"], "300ms"),
         ] {
             let with = |values: &[&str]| {

@@ -30,8 +30,6 @@ pub struct FlagSet {
     pub file: Option<String>,
     /// Whether that file specifies that relative paths are resolved against its directory.
     pub(crate) has_paths_from_file: bool,
-    /// Whether `--auto-compaction-retention` has a package's default for new clusters.
-    pub(crate) is_retention_for_new_cluster: bool,
     /// Print the version instead of starting a member.
     pub version: bool,
 }
@@ -82,7 +80,6 @@ impl FlagSet {
             ignored_security: Vec::new(),
             file: None,
             has_paths_from_file: false,
-            is_retention_for_new_cluster: false,
             version: false,
         }
     }

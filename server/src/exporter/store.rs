@@ -94,9 +94,9 @@ fn contents(member: &LocalMember, families: &mut Families) {
             member.consensus.counters().log.bytes as f64,
         ),
         (
-            "keystead_history_fills_quota",
-            "1 if automatic compaction is off and history takes more of the quota than is free.",
-            member.metrics.history_fills_quota.get() as f64,
+            "keystead_compactable_bytes",
+            "Old history that the member is ready to compact early. 0 below 75% of the quota.",
+            member.metrics.compactable_bytes.get() as f64,
         ),
         (
             "keystead_index_bytes",
@@ -136,6 +136,11 @@ fn operations(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Fa
             "etcd_debugging_mvcc_db_compaction_keys_total",
             "Total number of db keys compacted.",
             store.rows_removed,
+        ),
+        (
+            "keystead_early_compactions_total",
+            "Compactions that this member made because its store was near the quota.",
+            member.metrics.early_compactions.get(),
         ),
         (
             "keystead_cold_reads_total",

@@ -52,6 +52,7 @@ pub(super) fn assemble(
         site_events: watch::Sender::default(),
         reception: watch::Sender::default(),
         drain: Arc::default(),
+        space_requests: Default::default(),
 
         metrics: Metrics::new(shards, &rpcs, config.extensive_metrics, lessor),
         load: Load::new(shards, reader.clone()),

@@ -17,7 +17,7 @@ use crate::cluster::{auto_promotion, member_attributes, member_changes};
 use crate::lease::{self, Checkpoints, Lessor};
 use crate::member::auth;
 use crate::member::local_member::LocalMember;
-use crate::{auto_disarm, compactor, corruption, gate, history_warning, scrub};
+use crate::{auto_disarm, compactor, corruption, early_compaction, gate, scrub};
 
 /// Starts the thread once the cluster has applied what this member needs in order to serve. That
 /// takes a quorum only if something is missing, such as the name of a new member.
@@ -91,7 +91,7 @@ pub(super) fn run_tasks(
         clients.warn_in_time(member.revocations.clone()).boxed(),
         compactor::run(member.clone()).boxed(),
         auto_disarm::run(member.clone()).boxed(),
-        history_warning::run(member.clone()).boxed(),
+        early_compaction::run(member.clone()).boxed(),
         scrub::run(member.clone()).boxed(),
         member.load.clone().run().boxed(),
         memory::trim(member.budget.clone()).boxed(),

@@ -3,20 +3,13 @@
 
 use keystead_bootstrap::{Bootstrap, PeerPorts, permanent_peer_urls};
 use keystead_raft::PeerTls;
-use keystead_storage::data_dir::{Marker, has_set_aside};
+use keystead_storage::data_dir::has_set_aside;
 use tokio::sync::watch;
 
 use super::data_owner::{self, stored_identity};
 use super::ports::Ports;
 use super::start_error::StartError;
 use crate::config::Config;
-
-/// A member whose cluster is known.
-pub(super) struct Identified {
-    pub(super) bootstrap: Bootstrap,
-    /// Whether this start bootstraps the cluster, or is the first after a restore.
-    pub(super) creates_cluster: bool,
-}
 
 /// Blocks while a member without data waits for its peers or for discovery. Adds the peer URLs that
 /// cannot change to `config`.
@@ -25,7 +18,7 @@ pub(super) fn identify(
     ports: &Ports,
     tls: Option<&PeerTls>,
     interrupted: &watch::Receiver<bool>,
-) -> Result<Identified, StartError> {
+) -> Result<Bootstrap, StartError> {
     // This may set the data of a removed member aside, so `has_set_aside` must follow it.
     let stored = stored_identity::<StartError>(config)?;
     if stored.is_some() && data_owner::was_removed(config)? {
@@ -42,14 +35,5 @@ pub(super) fn identify(
     let bootstrap =
         keystead_bootstrap::identify(&wanted, stored, peer_ports, interrupted, &waiting)?;
     config.consensus.permanent_peer_urls = permanent_peer_urls(&wanted)?;
-
-    // Consensus removes the marker when it starts.
-    let creates_cluster = match stored {
-        None => !bootstrap.initial_members.is_empty(),
-        Some(_) => Marker::Restored.is_set(&config.data_dir)?,
-    };
-    Ok(Identified {
-        bootstrap,
-        creates_cluster,
-    })
+    Ok(bootstrap)
 }

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use keystead_bootstrap::Bootstrap;
 use keystead_raft::{self as raft, Consensus, PeerListener, PeerTls};
 use keystead_state::{Limits, Reader};
-use keystead_storage::data_dir::Marker;
 
 use super::apply_observer::ApplyObserver;
-use super::identification::Identified;
 use super::start_error::StartError;
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::cluster::member_attributes;
@@ -29,18 +27,15 @@ impl Replica {
     pub(super) fn start(
         config: &Config,
         budget: &Budget,
-        identified: Identified,
+        bootstrap: Bootstrap,
         listeners: Vec<PeerListener>,
         tls: Option<PeerTls>,
         observer: &Arc<ApplyObserver>,
     ) -> Result<Self, StartError> {
-        let member_id = identified.bootstrap.identity.member_id;
-        let settings = raft_config(config, budget, identified.bootstrap, tls);
+        let member_id = bootstrap.identity.member_id;
+        let settings = raft_config(config, budget, bootstrap, tls);
         let (consensus, reader) = Consensus::start(settings, listeners, observer.clone())?;
 
-        if identified.creates_cluster && config.new_cluster_retention.is_some() {
-            Marker::Compacts.set(&config.data_dir)?;
-        }
         member_attributes::check_owner(config, member_id, &consensus.members())?;
         Ok(Self::observed(config, consensus, reader, observer))
     }

@@ -66,16 +66,16 @@ impl RunningMember {
         ports
             .probes
             .serve("the member is looking for its cluster")?;
-        let identified = identify(&mut config, &ports, tls.peers.as_ref(), &interrupted)?;
+        let bootstrap = identify(&mut config, &ports, tls.peers.as_ref(), &interrupted)?;
 
         // The observer comes first, because consensus replays the log to it while it starts.
         ports.probes.set_reason("the member is opening its data");
-        let identity = identified.bootstrap.identity;
+        let identity = bootstrap.identity;
         let (observer, queues) = ApplyObserver::new(&config, identity, tls.revocations);
         let replica = Replica::start(
             &config,
             &budget,
-            identified,
+            bootstrap,
             ports.peers,
             tls.peers,
             &observer,

@@ -8,19 +8,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_mvcc::Read;
-use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmType, RangeRequest, ResponseHeader,
-};
+use keystead_proto::etcdserverpb::{AlarmMember, RangeRequest, ResponseHeader};
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_raft::{Condition, Consensus, ReplySink};
+use keystead_raft::{Condition, Consensus};
 use keystead_state::{Outcome, RangeResult, Reader, Refusal, range};
 use keystead_tls::Revocations;
-use prost::Message;
 use tokio::sync::watch;
 
 use super::auth::access::SettledAuth;
 use super::header::Headers;
+use super::space_requests::SpaceRequests;
 use crate::auth::{Caller, Passwords, Tokens};
 use crate::budget::Budget;
 use crate::certificates::Certificates;
@@ -66,6 +63,8 @@ pub struct LocalMember {
     pub(crate) load: Arc<Load>,
     /// Measures what fills the store.
     pub(crate) measurements: Measurements,
+    /// What writes need beyond the quota.
+    pub(crate) space_requests: SpaceRequests,
     /// The counters of the server.
     pub(crate) metrics: Metrics,
     /// Begins a span for each call, if traces are on.
@@ -188,57 +187,9 @@ impl LocalMember {
             .await
     }
 
-    /// Refuses a request that exceeds the storage quota, and raises the alarm NOSPACE, as etcd
-    /// does. The replicated state refuses writes only after the alarm is applied.
-    ///
-    /// # Errors
-    /// [`Refusal::NoSpace`].
-    pub fn admit_cost(&self, cost: u64) -> Result<(), Refusal> {
-        if cost > 0 && self.reader.no_space() {
-            // The state would refuse the request too. Refusing it here keeps it out of the log.
-            return Err(Refusal::NoSpace);
-        }
-        if !self.reader.over_quota(cost) {
-            return Ok(());
-        }
-        let ours = |member_id, alarm| {
-            member_id == self.headers.member_id() && alarm == AlarmType::Nospace as i32
-        };
-        if !self
-            .reader
-            .alarms()
-            .iter()
-            .any(|alarm| ours(alarm.member_id, alarm.alarm))
-        {
-            self.raise_no_space();
-        }
-        Err(Refusal::NoSpace)
-    }
-
     /// How long a call may take: the server's limit, or the client's timeout if that is shorter.
     pub fn call_timeout(&self, metadata: &Metadata) -> Duration {
         let limit = self.config.request_timeout();
         metadata.timeout.map_or(limit, |timeout| timeout.min(limit))
     }
-
-    fn raise_no_space(&self) {
-        let request = AlarmRequest {
-            action: AlarmAction::Activate.into(),
-            member_id: self.headers.member_id(),
-            alarm: AlarmType::Nospace.into(),
-        };
-        if let Ok(record) = self.record(RecordKind::Alarm, request.encode_to_vec().into()) {
-            tracing::warn!("the storage quota is exceeded; raising the NOSPACE alarm");
-            let sink: Arc<dyn ReplySink> = Arc::new(IgnoreReplies);
-            self.consensus.propose(&sink, vec![(0, record)]);
-        }
-    }
-}
-
-/// Discards the outcome. If the alarm was not raised, the next request over the quota proposes it
-/// again.
-struct IgnoreReplies;
-
-impl ReplySink for IgnoreReplies {
-    fn deliver(&self, _replies: Vec<(u64, Outcome)>) {}
 }

@@ -6,5 +6,7 @@ pub(crate) mod cluster_role;
 pub(crate) mod header;
 pub(crate) mod local_member;
 pub(crate) mod proposals;
+mod quota;
 pub(crate) mod serving;
+pub(crate) mod space_requests;
 pub(crate) mod stream_end;

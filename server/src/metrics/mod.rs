@@ -48,8 +48,10 @@ pub struct Metrics {
     pub(crate) snapshots: Histogram,
     /// The ranges that got fewer keys than their limit because of the memory budget.
     pub(crate) shortened_pages: SharedCounter,
-    /// 1 while the member warns that history is filling the quota.
-    pub(crate) history_fills_quota: Gauge,
+    /// The compactions that this member has made because its store was near the quota.
+    pub(crate) early_compactions: SharedCounter,
+    /// The history that the member has found for the next one.
+    pub(crate) compactable_bytes: Gauge,
     /// When a scrub has last verified the whole store, in seconds since 1970.
     pub(crate) scrubbed_at_secs: Gauge,
     /// 1 if the scrub's last step has failed.
@@ -77,7 +79,8 @@ impl Metrics {
             revision_hashes: Histogram::new(&HASHES),
             snapshots: Histogram::new(&SNAPSHOTS),
             shortened_pages: SharedCounter::default(),
-            history_fills_quota: Gauge::default(),
+            early_compactions: SharedCounter::default(),
+            compactable_bytes: Gauge::default(),
             scrubbed_at_secs: Gauge::default(),
             is_scrub_failing: Gauge::default(),
             is_scrub_overdue: Gauge::default(),

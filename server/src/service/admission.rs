@@ -1,21 +1,22 @@
-//! Slows writers down while the queue of proposals is full.
+//! Slows writers down while the queue of proposals is full, or a full store is being compacted.
 //!
 //! A call that writes waits with its message, which counts in the memory budget. When that is used
 //! up, HTTP/2's flow control stops the clients of large writes. Calls take turns in the order of
 //! their arrival, but small ones do not wait behind large ones.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use keystead_raft::{Consensus, Priority};
-use keystead_state::{nesting, txn};
+use keystead_raft::Priority;
+use keystead_state::{Refusal, nesting, quota, txn};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::routes::Route;
-use crate::budget::Budget;
 use crate::error::GrpcStatus;
+use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::rpc::KvOperation;
 
@@ -24,18 +25,16 @@ const PEEK_BYTES: usize = 4 << 10;
 
 /// The calls of one shard that wait for room. Deletions and the like do not wait behind puts.
 pub(super) struct Admission {
-    consensus: Consensus,
-    budget: Budget,
+    member: Arc<LocalMember>,
     large: Semaphore,
     bulk: Semaphore,
     normal: Semaphore,
 }
 
 impl Admission {
-    pub(super) fn new(consensus: Consensus, budget: Budget) -> Self {
+    pub(super) fn new(member: Arc<LocalMember>) -> Self {
         Self {
-            consensus,
-            budget,
+            member,
             large: Semaphore::new(1),
             bulk: Semaphore::new(1),
             normal: Semaphore::new(1),
@@ -55,7 +54,8 @@ impl Admission {
     /// until the permit is dropped.
     ///
     /// # Errors
-    /// CANCELLED or DEADLINE_EXCEEDED when the client stops waiting.
+    /// CANCELLED or DEADLINE_EXCEEDED when the client stops waiting, and the server's timeout if a
+    /// compaction takes too long to make space.
     pub(super) async fn wait(
         &self,
         route: &Route,
@@ -90,27 +90,33 @@ impl Admission {
         }
         let is_counted = self.is_large(call) || self.is_free(call, priority);
         let _place = (!is_counted)
-            .then(|| self.budget.place_for_small(bytes))
+            .then(|| self.member.budget.place_for_small(bytes))
             .transpose()?;
         let turn = self.turn(call, priority);
+        let cost = space_cost(call, priority);
+        let deadline = Instant::now() + self.member.config.request_timeout();
         let next_turn = async {
             let permit = turn.acquire().await;
-            self.consensus.room(priority).await;
-            permit.expect("the semaphore is never closed")
+            let space = timeout_at(deadline, self.member.space_for(cost)).await;
+            space.map_err(|_| Refusal::Timeout)?;
+            self.member.consensus.room(priority).await;
+            Ok::<_, GrpcStatus>(Some(permit.expect("the semaphore is never closed")))
         };
         tokio::select! {
             biased;
             _ = poll_fn(|cx| call.poll_closed(cx)) => Err(GrpcStatus::cancelled()),
-            permit = next_turn => Ok(Some(permit)),
+            permit = next_turn => permit,
         }
     }
 
     fn is_free(&self, call: &Call, priority: Priority) -> bool {
-        self.consensus.has_room(priority) && self.turn(call, priority).available_permits() > 0
+        self.member.consensus.has_room(priority)
+            && self.turn(call, priority).available_permits() > 0
+            && !self.member.must_wait_for_space(space_cost(call, priority))
     }
 
     fn is_large(&self, call: &Call) -> bool {
-        let small_bytes = self.budget.small_request_bytes();
+        let small_bytes = self.member.budget.small_request_bytes();
         call.message().is_some_and(|it| it.len() > small_bytes)
     }
 
@@ -120,6 +126,14 @@ impl Admission {
             Priority::Bulk => &self.bulk,
             Priority::Normal | Priority::Essential => &self.normal,
         }
+    }
+}
+
+/// About how much of the quota a call needs, judged without decoding it.
+fn space_cost(call: &Call, priority: Priority) -> u64 {
+    match (priority, call.message()) {
+        (Priority::Bulk, Some(message)) => quota::KEY_OVERHEAD_BYTES + message.len() as u64,
+        _ => 0,
     }
 }
 

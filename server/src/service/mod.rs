@@ -107,7 +107,7 @@ impl Services {
         let refusals = Refusals::new(member.clone(), lessor.clone());
         Self {
             refusals: refusals.clone(),
-            admission: Admission::new(member.consensus.clone(), member.budget.clone()),
+            admission: Admission::new(member.clone()),
             kv: Kv::new(member.clone(), proposals.clone(), refusals),
             watch: Watch::new(member.clone(), hub),
             lease: Lease::new(member.clone(), lessor.clone(), proposals),

@@ -461,7 +461,7 @@ async fn propose(
             .quota()
             .is_some_and(|quota| needed / 2 > quota)
     {
-        let admitted = member.admit_cost(cost);
+        let admitted = member.refuse_over_quota(cost);
         admitted.map_err(|_| StandbyError::Alarm(AlarmType::Nospace.as_str_name()))?;
     }
     loop {

@@ -286,7 +286,10 @@ async fn alarm_requests_without_a_kind_behave_as_in_etcd() {
 
 #[tokio::test]
 async fn exceeding_the_quota_raises_the_alarm_and_compaction_frees_space() {
-    let quota = ["--quota-backend-bytes", "1048576"];
+    let quota = [
+        "--quota-backend-bytes=1048576",
+        "--auto-compaction-retention=0",
+    ];
     for kind in both_kinds() {
         let Some(server) = keystead_tests::Server::start(kind, &quota, &[]).await else {
             continue;

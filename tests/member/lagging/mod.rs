@@ -43,7 +43,12 @@ struct Site {
 
 impl Site {
     async fn start(flags: &[&str]) -> Site {
-        let common = ["--bcrypt-cost", "4", "--strict-reconfig-check=false"];
+        let common = [
+            "--bcrypt-cost",
+            "4",
+            "--strict-reconfig-check=false",
+            "--auto-disarm-nospace=false",
+        ];
         let cluster = Cluster::start(Kind::Keystead, 3, &[&common[..], flags].concat()).await;
         let cluster = cluster.expect("only etcd may be missing");
         let leader = cluster.leader().await;

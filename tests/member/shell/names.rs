@@ -139,17 +139,6 @@ async fn only_the_second_debian_package_takes_the_place_of_etcd() {
     ] {
         assert!(root.join("usr/share").join(file).is_file(), "{file}");
     }
-    // Only a first installation turns compaction on. Aliases keep the script away from this
-    // machine's systemd.
-    let script = r#"alias systemd-sysusers=: systemctl=:; eval "$(dpkg-deb -I "$0" postinst)""#;
-    for earlier_version in ["0.0.1", ""] {
-        let mut postinst = Command::new("sh");
-        postinst.args(["-c", script, own, "configure", earlier_version]);
-        let (code, _, errors) = finish(postinst.env("DPKG_ROOT", &root)).await;
-        assert_eq!(code, 0, "{errors}");
-        let compacts = root.join("etc/default/keystead-compaction").exists();
-        assert_eq!(compacts, earlier_version.is_empty());
-    }
     // Each unit has its user and its settings, and stops when the package is removed.
     let read = |file: &str| std::fs::read_to_string(root.join(file)).expect(file);
     let (_, prerm, _) = finish(Command::new("dpkg-deb").args(["-I", own, "prerm"])).await;

@@ -7,14 +7,15 @@ use super::{
     retry_while_busy, wait_for_alarm,
 };
 
-const FLAG: &str = "--auto-disarm-nospace";
-
 #[tokio::test]
 async fn a_cluster_from_init_accepts_writes_again_when_every_member_has_room() {
     let mut deployment = Deployment::init(3);
     // The store of m3 is over its quota even after the compaction.
     for (number, quota_bytes) in [(1, 2_000_000), (2, 8_000_000), (3, 400_000)] {
         deployment.configure(number, &format!("quota-backend-bytes: {quota_bytes}"));
+        let file = deployment.path(&format!("m{number}/keystead.yaml"));
+        let text = std::fs::read_to_string(&file).expect("a configuration");
+        std::fs::write(file, text.replace("retention: 1h", "retention: 0")).expect("written");
         deployment.start(number);
     }
     for number in 1..=3 {
@@ -60,8 +61,7 @@ async fn the_alarm_stays_until_the_disk_has_room_for_the_reserve() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
     };
-    let mut server =
-        Server::keystead_at(&disk.path().join("data"), &[&LIMITS[..], &[FLAG]].concat());
+    let mut server = Server::keystead_at(&disk.path().join("data"), &LIMITS);
     server.restart().await;
     server.terminate();
     // Only the space of the reserve stays free, and creating it needs twice as much.
@@ -81,7 +81,7 @@ async fn the_alarm_stays_until_the_disk_has_room_for_the_reserve() {
 #[tokio::test]
 async fn nospace_of_a_former_member_is_disarmed_and_corrupt_is_not() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut server = Server::keystead_at(&dir.path().join("data"), &[FLAG]);
+    let mut server = Server::keystead_at(&dir.path().join("data"), &[]);
     server.restart().await;
     for alarm in [AlarmType::Corrupt, AlarmType::Nospace] {
         raise_for_former_member(&server, alarm).await;

@@ -25,8 +25,7 @@ async fn fill_and_recover(sizes_mib: [u64; 3]) -> Option<usize> {
         .into_iter()
         .map(SmallDisk::tmpfs)
         .collect::<Option<_>>()?;
-    let flags = [&LIMITS[..], &["--auto-disarm-nospace"]].concat();
-    let mut cluster = Cluster::prepare(Kind::Keystead, 3, &flags).await?;
+    let mut cluster = Cluster::prepare(Kind::Keystead, 3, &LIMITS).await?;
     for (member, disk) in disks.iter().enumerate() {
         let data = disk.path().join("data").display().to_string();
         cluster.member(member).set_flag("--data-dir", &data);

@@ -5,7 +5,7 @@
 mod auto_defrag;
 mod auto_disarm;
 mod cluster;
-mod default_retention;
+mod early_compaction;
 mod readers;
 mod restarts;
 

@@ -76,7 +76,11 @@ async fn stalled_snapshots_give_their_turns_to_the_next_backup() {
 
 #[tokio::test]
 async fn compaction_keeps_up_beside_hashes_and_defragmentations_in_a_loop() {
-    let server = start(&["--quota-backend-bytes=16000000"]).await;
+    let server = start(&[
+        "--quota-backend-bytes=16000000",
+        "--auto-compaction-retention=0",
+    ])
+    .await;
     let mut loops = JoinSet::new();
     for _ in 0..2 {
         loops.spawn(repeat(HashKvRequest::default(), server.channel()));

@@ -1,33 +1,29 @@
-//! What fills the store, and the warning of a member that never compacts.
+//! What fills the store.
 
 use keystead_tests::{Server, eventually};
 use serde_json::json;
 
-use super::{FAST_LOGINS, add_users, connect, logs, run, sample, start};
-
-const QUOTA: &str = "--quota-backend-bytes=8388608";
-const WARNING: &str = "--auto-compaction-retention";
+use super::{FAST_LOGINS, add_users, connect, run, sample, start};
 
 /// Writes 6 MB, and returns the last revision.
-async fn fill(server: &Server, key: impl Fn(usize) -> String) -> i64 {
+async fn fill(server: &Server, key: &'static str) -> i64 {
     let (client, mut revision) = (connect(server, "test", None), 0);
-    for number in 0..60 {
-        let put = client.put(key(number), vec![b'v'; 100_000]).await;
+    for _ in 0..60 {
+        let put = client.put(key, vec![b'v'; 100_000]).await;
         revision = put.expect("the store has room").header.revision;
     }
     revision
 }
 
 #[tokio::test]
-async fn the_history_of_one_key_is_named_and_warned_of_until_it_is_compacted() {
-    let (server, without_history) = tokio::join!(start(&[QUOTA]), start(&[QUOTA]));
-    fill(&without_history, |number| format!("files/{number}")).await;
+async fn the_history_of_one_key_is_named_until_it_is_compacted() {
+    let server = start(&[]).await;
     let client = connect(&server, "test", None);
     client
         .put("images/logo", vec![0; 300_000])
         .await
         .expect("a put");
-    let revision = fill(&server, |_| "status/heartbeat".to_owned()).await;
+    let revision = fill(&server, "status/heartbeat").await;
     let seen = sample(&server, "top").await;
     let first = &seen["space"]["largest"][0];
     let found = json!([
@@ -39,18 +35,6 @@ async fn the_history_of_one_key_is_named_and_warned_of_until_it_is_compacted() {
     assert_eq!(found, json!(["status/", 1, 59, "status/heartbeat"]));
     let history_bytes = first["history_bytes"].as_u64().expect("a size");
     assert!((5_900_000..5_910_000).contains(&history_bytes), "{seen}");
-    logs(&server, &[WARNING, "status/heartbeat"]).await;
-    assert!(!without_history.log().contains(WARNING));
-    let until_status_warns = async |warns| {
-        eventually("the finding of `status`", async || {
-            let mut status = tokio::process::Command::new(keystead_tests::keystead());
-            status.args(["status", "--endpoints", &server.address().to_string()]);
-            let text = String::from_utf8(status.output().await.ok()?.stdout).ok()?;
-            text.find(if warns { WARNING } else { "is healthy" })
-        })
-        .await
-    };
-    until_status_warns(true).await;
 
     let compacted = run(&server, &format!("compaction {revision}")).await;
     compacted.expect("a compaction");
@@ -59,7 +43,6 @@ async fn the_history_of_one_key_is_named_and_warned_of_until_it_is_compacted() {
         (seen["space"]["largest"][0]["path"] == "images/").then_some(())
     })
     .await;
-    until_status_warns(false).await;
     let seen = sample(&server, "top --prefix status/").await;
     assert_eq!(seen["space"]["total"]["keys"], 1);
 }

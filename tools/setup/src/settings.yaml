@@ -4,8 +4,6 @@ paths-from-this-file: true
 data-dir: data
 auto-compaction-mode: periodic
 auto-compaction-retention: 1h
-# After the store or the disk was full, writes resume as soon as every member has room.
-auto-disarm-nospace: true
 # A stopping member waits this long at most for its clients to move. Its service manager must allow more.
 drain-timeout: 30s
 # The member turns authentication on before it serves a client. The user root has no password.

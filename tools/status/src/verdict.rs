@@ -52,7 +52,6 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(certificates::findings(cluster, now_secs));
     problems.extend(client_certificates::expired(cluster, now_secs));
     problems.extend(space(cluster));
-    problems.extend(history(cluster));
     problems.extend(cluster.members.iter().filter_map(lag));
     problems.extend(versions(cluster));
     match cluster.checklist.verdict() {
@@ -279,8 +278,14 @@ pub(crate) fn absence(member: &Member) -> Option<Finding> {
 }
 
 fn space(cluster: &Cluster) -> Option<Finding> {
-    let share = cluster.space().share()?;
-    if share < NEARLY_FULL || !cluster.status.alarms.is_empty() {
+    let space = cluster.space();
+    let share = space.share()?;
+    // The members discard this history by themselves when they need its space.
+    let compactable_bytes = cluster.highest("keystead_compactable_bytes").unwrap_or(0.0);
+    let lasting_bytes = space.counted_bytes as f64 - compactable_bytes;
+    if lasting_bytes / (space.quota_bytes? as f64) < NEARLY_FULL
+        || !cluster.status.alarms.is_empty()
+    {
         return None;
     }
     let sentence = format!("The store has reached {} of its quota.", percent(share));
@@ -291,13 +296,6 @@ fn space(cluster: &Cluster) -> Option<Finding> {
     let advice =
         "Delete keys or raise --quota-backend-bytes, or else compact the history and defragment.";
     Some(shrink(finding.advise(advice), cluster))
-}
-
-fn history(cluster: &Cluster) -> Option<Finding> {
-    let sentence = "History is filling the quota, and automatic compaction is off.";
-    let advice = "Set --auto-compaction-retention on all members, for example to 1h.";
-    (cluster.highest("keystead_history_fills_quota")? > 0.0)
-        .then(|| Finding::new(Warning, sentence).advise(advice))
 }
 
 fn shrink(finding: Finding, cluster: &Cluster) -> Finding {

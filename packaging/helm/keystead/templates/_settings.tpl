@@ -28,8 +28,7 @@ variable. So a default is left out if `args` or `env` has that setting.
 
 {{- define "keystead.serveEnv" -}}
 - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-# Not flags, because an image that does not know a flag refuses to start.
-- { name: ETCD_AUTO_DISARM_NOSPACE, value: "true" }
+# Not a flag, because an image that does not know a flag refuses to start.
 - { name: ETCD_DRAIN_TIMEOUT, value: 30s }
 # For `kubectl exec`, also while no pod is ready. The peer key in this pod already grants full access.
 - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }

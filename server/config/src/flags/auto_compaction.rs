@@ -5,6 +5,7 @@ use std::time::Duration;
 use keystead_server::Config;
 use keystead_server::config::AutoCompaction;
 
+use crate::defaults::Defaults;
 use crate::flag::{Flag, flag};
 use crate::flag_set::FlagSet;
 use crate::value::Kind;
@@ -19,8 +20,8 @@ pub const FLAGS: &[Flag] = &[
     flag(
         "auto-compaction-retention",
         Kind::Text,
-        "0",
-        "History to keep. Periodic: a number of hours or a duration. Revision: a number of revisions. 0 keeps everything",
+        "",
+        "History to keep, as far as it fits into the quota. Periodic: a number of hours or a duration. Revision: a number of revisions. Unset keeps all that fits. 0 never compacts, so history can stop writes",
     ),
 ];
 
@@ -28,18 +29,20 @@ pub const FLAGS: &[Flag] = &[
 ///
 /// # Errors
 /// etcd's message for an unknown mode or an invalid retention.
-pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), String> {
-    match (of(flags)?, flags.is_retention_for_new_cluster) {
-        (compaction, false) => config.auto_compaction = compaction,
-        (AutoCompaction::Periodic(kept), true) => config.new_cluster_retention = Some(kept),
-        // The default is a time, which the revision mode cannot use.
-        (_, true) => {}
-    }
+pub fn apply(flags: &FlagSet, defaults: Defaults, config: &mut Config) -> Result<(), String> {
+    config.auto_compaction = of(flags)?;
+    let retention = flags.text("auto-compaction-retention");
+    let keeps_all = retention.is_some_and(is_zero);
+    config.compacts_early = defaults == Defaults::Keystead && !keeps_all;
     Ok(())
 }
 
+fn is_zero(retention: &str) -> bool {
+    retention.parse() == Ok(0) || keystead_duration::parse(retention) == Ok(Duration::ZERO)
+}
+
 fn of(flags: &FlagSet) -> Result<AutoCompaction, String> {
-    let retention = &flags.text_or_default("auto-compaction-retention");
+    let retention = flags.text("auto-compaction-retention").unwrap_or("0");
     let to_error = |why: String| format!("error parsing CompactionRetention: {why}");
     match flags.get_or_default("auto-compaction-mode").as_str() {
         "periodic" => {
@@ -69,8 +72,7 @@ fn of(flags: &FlagSet) -> Result<AutoCompaction, String> {
 
 /// Returns warnings about flags that have no effect with the others.
 pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
-    let is_off =
-        config.auto_compaction == AutoCompaction::Off && config.new_cluster_retention.is_none();
+    let is_off = config.auto_compaction == AutoCompaction::Off;
     flags.unused(
         is_off.then_some("auto-compaction-mode"),
         "unless --auto-compaction-retention is a number of revisions",
@@ -81,6 +83,32 @@ pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::flag_set::Origin;
+
+    #[test]
+    fn only_an_explicit_zero_or_etcds_name_turns_early_compaction_off() {
+        for (defaults, mode, retention, expected) in [
+            (Defaults::Keystead, "periodic", "", true),
+            (Defaults::Keystead, "periodic", "1h", true),
+            (Defaults::Keystead, "revision", "1000", true),
+            (Defaults::Keystead, "revision", "5m", true),
+            (Defaults::Keystead, "periodic", "0", false),
+            (Defaults::Keystead, "periodic", "0s", false),
+            (Defaults::Keystead, "revision", "0", false),
+            (Defaults::Etcd, "periodic", "", false),
+            (Defaults::Etcd, "periodic", "1h", false),
+        ] {
+            let mut flags = FlagSet::new(crate::flags::TABLE);
+            for (name, text) in [
+                ("auto-compaction-mode", mode),
+                ("auto-compaction-retention", retention),
+            ] {
+                assert_eq!(flags.take(name, text, Origin::Flag), Ok(true), "{name}");
+            }
+            let config = crate::config::build(&flags, defaults).expect("valid");
+            assert_eq!(config.compacts_early, expected, "{defaults:?} {retention}");
+            assert_eq!(config.auto_disarm_nospace, defaults == Defaults::Keystead);
+        }
+    }
 
     #[test]
     fn the_retention_is_in_hours_or_a_duration_or_revisions() {

@@ -4,6 +4,7 @@ use keystead_server::config::DEFAULT_CLIENT_URL;
 use keystead_server::{Config, budget};
 
 use super::gates::Gates;
+use crate::defaults::Defaults;
 use crate::flag::{Flag, derived, field, flag};
 use crate::flag_set::{ConfigError, FlagSet};
 use crate::value::{self, Kind};
@@ -89,7 +90,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "auto-disarm-nospace",
         |config| &mut config.auto_disarm_nospace,
-        "Disarms the alarm NOSPACE when a tenth of the quota is free and the disk has room. Set it on all members",
+        "Disarms the alarm NOSPACE when a tenth of the quota is free and the disk has room. Set it alike on all members",
     ),
     field(
         "prefer-failover",
@@ -124,11 +125,19 @@ pub const FLAGS: &[Flag] = &[
     ),
 ];
 
-/// Sets the checkpoints of leases, and checks the other flags.
+/// Sets the checkpoints of leases and the defaults that differ for etcd, and checks the other flags.
 ///
 /// # Errors
 /// A message that names the flag and says what it must be.
-pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), ConfigError> {
+pub fn apply(
+    flags: &FlagSet,
+    gates: Gates,
+    defaults: Defaults,
+    config: &mut Config,
+) -> Result<(), ConfigError> {
+    if defaults == Defaults::Etcd && flags.get("auto-disarm-nospace").is_none() {
+        config.auto_disarm_nospace = false;
+    }
     let interval = flags.parse("lease-checkpoint-interval", value::duration)?;
     // The interval must be valid even if checkpoints are off.
     if interval.is_zero() {

@@ -4,7 +4,6 @@ mod connectivity;
 mod hashes;
 mod health;
 mod leader_calls;
-mod retention;
 mod start;
 pub(crate) mod tail;
 mod term;

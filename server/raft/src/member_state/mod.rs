@@ -81,8 +81,6 @@ pub(crate) struct MemberState {
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
-    /// The history that this member keeps when it leads, if it compacts periodically.
-    pub(crate) retention: OnceLock<Duration>,
     pub(crate) cadence: Cadence,
     begun: Instant,
     /// When this member last heard from the leader that it follows, in milliseconds after `begun`.
@@ -141,7 +139,6 @@ impl MemberState {
             is_stale: AtomicBool::new(false),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
-            retention: OnceLock::new(),
             tails: Tails::default(),
             cadence: Cadence::from_now(),
             begun: Instant::now(),

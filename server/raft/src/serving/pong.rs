@@ -42,10 +42,6 @@ impl PeerServer {
             claim: Some(self.shared.histories.claim(from)),
             last: last.as_ref().map(translate::log_id),
             reached,
-            retention_ms: state
-                .retention
-                .get()
-                .map_or(0, |it| it.as_millis().try_into().unwrap_or(u64::MAX)),
         }
     }
 

@@ -75,7 +75,6 @@ mod tests {
         disks: None,
         last: None,
         reached: Vec::new(),
-        retention_ms: 0,
     });
 
     /// Starts a writer. Returns the far end of its socket, and a function that sends it a response.

@@ -6,7 +6,7 @@ use keystead_platform::sync_dir;
 
 use super::error::DataDirError;
 use super::files;
-use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, MEMBER, REMOVED, RESTORED, SUSPECT};
+use super::names::{DAMAGED, DIVERGED, FORCED, FULL, MEMBER, REMOVED, RESTORED, SUSPECT};
 use crate::private;
 
 /// An event that a data directory records.
@@ -27,8 +27,6 @@ pub enum Marker {
     Full,
     /// The member was removed from its cluster, and joins it again at its next start.
     Removed,
-    /// A package's default retention applies to the member's cluster.
-    Compacts,
 }
 
 impl Marker {
@@ -71,7 +69,6 @@ impl Marker {
             Self::Suspect => SUSPECT,
             Self::Full => FULL,
             Self::Removed => REMOVED,
-            Self::Compacts => COMPACTS,
         })
     }
 }

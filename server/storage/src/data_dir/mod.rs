@@ -13,7 +13,7 @@
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
 //!   SCRUBBED        the time of the last scrub; see `scrub_time`
-//!   FORCED, DIVERGED, DAMAGED, SUSPECT, FULL, REMOVED, COMPACTS    see `marker`
+//!   FORCED, DIVERGED, DAMAGED, SUSPECT, FULL, REMOVED    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
 //! ```
@@ -56,8 +56,8 @@ pub use set_aside::{has_set_aside, set_aside};
 use crate::private;
 use layout::Layout;
 use names::{
-    COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, LOGINS, MEMBER, REMOVED, SCRUBBED,
-    STORE, SUSPECT, TOKENS, WAL,
+    DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, LOGINS, MEMBER, REMOVED, SCRUBBED, STORE,
+    SUSPECT, TOKENS, WAL,
 };
 
 /// An open data directory. It is locked until this value is dropped.
@@ -131,7 +131,6 @@ impl DataDir {
                 SUSPECT,
                 FULL,
                 REMOVED,
-                COMPACTS,
                 SCRUBBED,
             ] {
                 files::remove(&subdir.join(name))

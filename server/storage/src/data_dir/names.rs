@@ -15,7 +15,6 @@ pub(super) const INCARNATION_DRAFT: &str = "INCARNATION.draft";
 pub(super) const TOKENS: &str = "TOKENS";
 pub(super) const TOKENS_DRAFT: &str = "TOKENS.draft";
 pub(super) const LOGINS: &str = "LOGINS";
-pub(super) const COMPACTS: &str = "COMPACTS";
 pub(super) const SCRUBBED: &str = "SCRUBBED";
 pub(super) const SCRUBBED_DRAFT: &str = "SCRUBBED.draft";
 pub(super) const FORCED: &str = "FORCED";

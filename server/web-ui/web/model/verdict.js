@@ -63,7 +63,6 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...certificates(cluster, nowSecs),
     ...clientCertificates(cluster, nowSecs, "expired"),
     ...space(cluster),
-    ...history(cluster),
     ...speed(cluster, rates),
     ...versions(cluster),
     ...unknownMetrics(cluster),
@@ -248,8 +247,10 @@ function* availability({ members, status }) {
  * @param {Cluster} cluster
  * @returns {Generator<Finding>}
  */
-function* space({ space: { countedBytes, quotaBytes }, status }) {
-  if (quotaBytes <= 0 || countedBytes < NEARLY_FULL * quotaBytes || status.alarms.length > 0) return;
+function* space({ space: { countedBytes, quotaBytes }, status, members }) {
+  // The members discard this history by themselves when they need its space.
+  const lastingBytes = countedBytes - (highest(members, "keystead_compactable_bytes") ?? 0);
+  if (quotaBytes <= 0 || lastingBytes < NEARLY_FULL * quotaBytes || status.alarms.length > 0) return;
   const sentence = `The store has reached ${percent(countedBytes / quotaBytes)} of its quota.`;
   if (status.role !== "primary") {
     yield { tone: "warning", sentence, advice: "Raise --quota-backend-bytes, or free space at the primary." };
@@ -260,19 +261,6 @@ function* space({ space: { countedBytes, quotaBytes }, status }) {
     sentence,
     advice: "Delete keys or raise --quota-backend-bytes, or else compact the history and defragment.",
     commands: shrink(status.revision),
-  };
-}
-
-/**
- * @param {Cluster} cluster
- * @returns {Generator<Finding>}
- */
-function* history({ members }) {
-  if (!highest(members, "keystead_history_fills_quota")) return;
-  yield {
-    tone: "warning",
-    sentence: "History is filling the quota, and automatic compaction is off.",
-    advice: "Set --auto-compaction-retention on all members, for example to 1h.",
   };
 }
 

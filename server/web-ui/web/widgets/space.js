@@ -4,7 +4,6 @@ import { h } from "../dom/element.js";
 import { printable } from "../formats/bytes.js";
 import { count, duration, number, percent, size } from "../formats/units.js";
 import { childHref } from "./links.js";
-import { notice } from "./notice.js";
 import { bar, facts, table } from "./table.js";
 
 /** @import { Bytes } from "../formats/bytes.js" */
@@ -36,16 +35,6 @@ export function spaceReport(prefix, { isDone, total, children, measuredMs, usedB
       ["History", `${size(total.historyBytes)} in ${count(total.versions, "old version")}`],
       prefix === "" && ["Store", `${size(usedBytes)}${quota}`],
     ]),
-    quotaBytes > 0 &&
-      total.historyBytes > quotaBytes / 2 &&
-      notice(
-        "warning",
-        "History takes most of the quota. ",
-        h("code", "keystead compaction REVISION"),
-        " frees it now, and the members' flag ",
-        h("code", "--auto-compaction-retention"),
-        " from then on.",
-      ),
     shown.length > 0 &&
       h(
         "div.usage",

@@ -94,7 +94,9 @@ async fn interrupt_a_promotion(kind: Kind, end: impl AsyncFn(&Site, &Site)) {
     let Some(source) = Site::primary(kind, 1, &[]).await else {
         return;
     };
-    let (client, standby) = (source.client(), source.standby(1).await);
+    let standby = Site::prepare(Kind::Keystead, 1, &["--auto-disarm-nospace=false"]).await;
+    let (client, mut standby) = (source.client(), standby.expect("only etcd may be missing"));
+    standby.follow(&source.endpoints());
     standby.reached(put(&client, "k", "v").await).await;
     set_alarm(&standby, AlarmAction::Activate).await;
     // The promotion waits for this lease of etcd, or for the demotion of Keystead, only after it
