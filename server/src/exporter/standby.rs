@@ -20,7 +20,7 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let role_status = member.role_status();
     families.gauge(
         "keystead_standby_two_primaries",
-        "1 while this member detects split brain: its cluster and another with the same history both accept writes.",
+        "1 while this member detects split brain: its cluster and another with the same history are both primaries.",
         f64::from(u8::from(role_status.two_primaries)),
     );
     let has_problem = f64::from(u8::from(role_status.problem.is_some()));

@@ -86,7 +86,7 @@ pub(crate) enum Problem {
     )]
     Overruled,
     #[error(
-        "split brain: a cluster in --standby-of has the same history, and accepts writes too; choose the one to give up, \
+        "split brain: a cluster in --standby-of has the same history, and is a primary too; choose the one to give up, \
          and stop it or use `keystead standby demote` there"
     )]
     Forked,

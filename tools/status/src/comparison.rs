@@ -124,7 +124,7 @@ pub(crate) fn split_brain(clusters: &[Vec<&Endpoint>]) -> Option<Finding> {
         return None;
     }
     let sentence = format!(
-        "Split brain: the endpoints belong to {} separate clusters that all accept writes.",
+        "Split brain: the endpoints belong to {} separate clusters that are all primaries.",
         writers.len()
     );
     let mut advice = String::new();

@@ -101,7 +101,7 @@ function* twoPrimaries({ members }) {
   if (highest(members, "keystead_standby_two_primaries")) {
     yield {
       tone: "bad",
-      sentence: "Split brain: another cluster with the same history accepts writes too.",
+      sentence: "Split brain: another cluster with the same history is a primary too.",
       advice: "Stop or demote one of them. The standby status shows which one has taken over.",
       commands: STANDBY_STATUS,
     };
