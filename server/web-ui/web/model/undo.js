@@ -19,8 +19,14 @@ import { Pager } from "../api/pager.js";
 
 /** The web UI undoes a revision in one transaction, and servers allow 128 operations by default. */
 export const MAX_KEYS = 100;
-/** The items and claims of queues, and the records of jobs. Their earlier state would repeat or drop work. */
-const WORK = /\/\d{18,19}$|#claims\/|__jobs\//;
+
+/**
+ * Whether a key is an item or a claim of a queue, or the record of a job. Its earlier state would repeat or drop work.
+ * @param {Bytes} key
+ */
+export function isWork(key) {
+  return /\/\d{18,19}$|#claims\/|__jobs\//.test(key);
+}
 
 /** Servers allow 1.5 MiB in a request by default, which leaves room for the rest of the transaction. */
 export const MAX_BYTES = 1_500_000;
@@ -90,7 +96,7 @@ export function stepOf(key, before, after, now) {
   if (before?.value === now?.value) return undefined;
   const step = { key, value: before?.value, modRevision: now?.modRevision ?? 0n, lease: now?.lease ?? 0n };
   if (before?.lease || now?.lease) return { ...step, action: "leased" };
-  if (WORK.test(key)) return { ...step, action: "work" };
+  if (isWork(key)) return { ...step, action: "work" };
   if (now?.value !== after?.value) return { ...step, action: "later" };
   return { ...step, action: !before ? "delete" : now ? "update" : "create" };
 }

@@ -7,7 +7,7 @@ import { h } from "../../dom/element.js";
 import { redraw } from "../../dom/redraw.js";
 import { printable } from "../../formats/bytes.js";
 import { count } from "../../formats/units.js";
-import { fitsUndo, readIfUndoable } from "../../model/undo.js";
+import { fitsUndo, isWork, readIfUndoable } from "../../model/undo.js";
 import { openDialog } from "../../widgets/dialog.js";
 import { notice } from "../../widgets/notice.js";
 import { confirmUndo, UNDO_LIMIT, undoCommand } from "./undo.js";
@@ -121,10 +121,19 @@ export function confirmPrefixDeletion(prefix) {
 function undoWarning(range, entries) {
   if (!entries) {
     const command = h("code", undoCommand(range, "REVISION"));
-    return notice("warning", `${UNDO_LIMIT} Only `, command, " can undo this deletion, except for keys with a lease.");
+    return notice(
+      "warning",
+      `${UNDO_LIMIT} Only `,
+      command,
+      " can undo this deletion, except for leases, queues and jobs.",
+    );
   }
   const leased = entries.filter(({ lease }) => lease !== 0n).length;
-  return leased > 0 && notice("warning", `An undo cannot restore the ${count(leased, "key")} with a lease.`);
+  const work = entries.filter(({ key, lease }) => lease === 0n && isWork(key)).length;
+  return [
+    leased > 0 && notice("warning", `An undo cannot restore the ${count(leased, "key")} with a lease.`),
+    work > 0 && notice("warning", `An undo does not restore the ${count(work, "key")} of a queue or job.`),
+  ];
 }
 
 /**
@@ -134,5 +143,7 @@ function undoWarning(range, entries) {
  * @param {bigint} revision
  */
 function undoOf(range, entries, revision) {
-  return entries?.some(({ lease }) => lease === 0n) ? () => confirmUndo(range, revision) : undefined;
+  return entries?.some(({ key, lease }) => lease === 0n && !isWork(key))
+    ? () => confirmUndo(range, revision)
+    : undefined;
 }
