@@ -4,6 +4,7 @@
 //! lease can make millions. A packed one takes 16 bytes beside its key, a [`Row`] seven times that.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,13 +16,12 @@ use crate::{Revision, Row, Stamp};
 const PACKED_PAYLOAD_BYTES_MAX: usize = 4096;
 
 /// Consecutive rows of one revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) enum Run {
     One(Row),
     Packed(Arc<Tombstones>),
 }
 
-#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Tombstones {
     first: Revision,
     stamp: Stamp,
@@ -29,7 +29,6 @@ pub(crate) struct Tombstones {
     rows: Box<[Tombstone]>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
 struct Tombstone {
     previous_main: i64,
     previous_sub: u32,
@@ -149,10 +148,10 @@ impl Tombstones {
 }
 
 /// The changes of a log entry: whole revisions, in order. Cheap to clone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Rows(Kept);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 enum Kept {
     Plain(Arc<[Row]>),
     Packed(Arc<[Run]>),
@@ -211,6 +210,21 @@ impl Rows {
             Kept::Plain(rows) => Some((rows.first()?.revision.main, rows.last()?.revision.main)),
             Kept::Packed(runs) => Some((runs.first()?.first().main, runs.last()?.first().main)),
         }
+    }
+}
+
+/// Packing makes no difference.
+impl PartialEq for Rows {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for Rows {}
+
+impl fmt::Debug for Rows {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_list().entries(self.iter()).finish()
     }
 }
 

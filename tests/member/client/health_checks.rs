@@ -133,9 +133,9 @@ async fn an_endpoint_is_registered_only_while_its_check_passes() {
 async fn a_failing_endpoint_leaves_a_store_that_is_full() {
     on_each(async |server| {
         if server.kind() == keystead_tests::Kind::Keystead {
-            server.terminate();
-            server.set_flag("--auto-disarm-nospace", "false");
-            server.restart().await;
+            let lasting = ["--auto-disarm-nospace=false".to_owned()];
+            server.launch_with(&lasting, &Default::default());
+            server.response_or_end().await.expect("it starts");
         }
         let client = connect(server);
         let patient = Patient::register(&client, "services/api", ADDRESS, true).await;

@@ -50,8 +50,9 @@ fn revoking_a_lease_deletes_its_keys_in_order_and_in_one_revision() {
             ["@6", "LeaseNotFound"]
         );
         assert_eq!(applied.lease_changes, [LeaseChange::Revoked { id: 7 }]);
-        let rows = applied.sealed.rows.iter();
+        let rows = Vec::from_iter(applied.sealed.rows.iter());
         let deleted: Vec<_> = rows
+            .iter()
             .map(|row| {
                 let key = KeyValueRef::decode(&row.payload)
                     .expect("it was encoded")
