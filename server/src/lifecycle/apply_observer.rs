@@ -22,9 +22,9 @@ use crate::cluster::change_queue::{self, ChangeQueue, QueuedChange};
 use crate::cluster::leader_request;
 use crate::config::Config;
 use crate::lease::{BootClock, Lessor, RunningClock};
-use crate::member::auth::access::SettledAuth;
 use crate::member::auth::revocation::RevocationTracker;
 use crate::member::header::Headers;
+use crate::member::local_member::SettledAuth;
 use crate::watch::{HubQueue, Publisher};
 
 /// Receives the events of consensus and passes them to the other parts of the member.

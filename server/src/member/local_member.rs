@@ -11,11 +11,10 @@ use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::{AlarmMember, RangeRequest, ResponseHeader};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Condition, Consensus};
-use keystead_state::{Outcome, RangeResult, Reader, Refusal, range};
+use keystead_state::{Auth, Outcome, RangeResult, Reader, Refusal, range};
 use keystead_tls::Revocations;
 use tokio::sync::watch;
 
-use super::auth::access::SettledAuth;
 use super::header::Headers;
 use super::space_requests::SpaceRequests;
 use crate::auth::{Caller, Passwords, Tokens};
@@ -30,6 +29,10 @@ use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
 use crate::traces::Traces;
 use crate::watch::SharedEvents;
+
+/// The users and roles as of the last entry whose tokens are revoked too. They are published before
+/// the events of that entry. None until the stored state is open.
+pub(crate) type SettledAuth = Option<Arc<Auth>>;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this
 /// one does.

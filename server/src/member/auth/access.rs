@@ -11,17 +11,13 @@ use tokio::sync::watch;
 
 use crate::auth::Credential;
 use crate::error::GrpcStatus;
-use crate::member::local_member::LocalMember;
+use crate::member::local_member::{LocalMember, SettledAuth};
 use crate::net::grpc::Metadata;
 
 /// Checks the permissions that a stream needs.
 pub(crate) trait Permit: Fn(&Auth, Caller<'_>) -> Result<(), Refusal> {}
 
 impl<F: Fn(&Auth, Caller<'_>) -> Result<(), Refusal>> Permit for F {}
-
-/// The users and roles as of the last entry whose tokens are revoked too. They are published before
-/// the events of that entry. None until the stored state is open.
-pub(crate) type SettledAuth = Option<Arc<Auth>>;
 
 /// The access of one open call.
 #[derive(Clone)]
