@@ -94,7 +94,9 @@ static void lose_server(const char *url) {
     char listen[160];
     snprintf(listen, sizeof listen, "--listen-client-urls=%s", url);
     const char *arguments[] = {listen, "--auto-tls"};
-    ks_server *server = keep(ks_server_start(OPTIONS(ks_server_options, .arguments = arguments, .arguments_len = 2), &error));
+    size_t count = strstr(url, "https:") == url ? 2 : 1;
+    ks_server *server =
+        keep(ks_server_start(OPTIONS(ks_server_options, .arguments = arguments, .arguments_len = count), &error));
     check(server != NULL);
     static char large[1000000];
     ks_client *here = connect_below(url, "");

@@ -73,7 +73,7 @@ def test_threads_can_share_a_client(keystead_member, prefix):
 @pytest.mark.parametrize("scheme", ["https", "unix"])
 def test_requests_work_over_tls_and_socket_files(scheme, tmp_path):
     url = f"unix://{tmp_path}/s" if scheme == "unix" else f"https://127.0.0.1:{free_port()}"
-    arguments = [f"--listen-client-urls={url}", "--auto-tls"]
+    arguments = [f"--listen-client-urls={url}", f"--auto-tls={str(scheme == 'https').lower()}"]
     with (
         keystead.Server(arguments=arguments),
         keystead.Client(url, insecure_skip_verify=True, dial_timeout="60s") as client,

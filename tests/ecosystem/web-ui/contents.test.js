@@ -52,7 +52,7 @@ scenario("Services has endpoints without a lease, or says that it may lack them"
   const { cluster } = visit;
   for (const name of ["a", "b", "c:1"])
     await cluster.put(`services/api/${name}`, JSON.stringify({ Addr: `${name}:80` }));
-  await cluster.insist("maintenance", "start", "--host=idle.example");
+  await cluster.insist("maintenance", "start", "--host=idle.example", "--force");
   await cluster.putAll(Array.from({ length: 21_000 }, (_, index) => [`data/${index}`, "v"]));
   const page = await visit.open("services");
   await shows(page.getByRole("main"), /idle\.example.*3 of 3 healthy/);

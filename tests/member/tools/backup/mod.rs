@@ -99,13 +99,14 @@ impl Destination {
     }
 
     async fn record_at(&self, endpoints: &str, more: &[&str]) -> Recorder {
+        let endpoints = format!("--endpoints={endpoints}");
+        self.record_with(&[&[endpoints.as_str()], more].concat())
+            .await
+    }
+
+    async fn record_with(&self, more: &[&str]) -> Recorder {
         let http = free_address();
-        let flags = [
-            format!("--endpoints={endpoints}"),
-            format!("--http={http}"),
-            "--write-interval=50ms".to_owned(),
-        ];
-        let flags = flags.each_ref().map(String::as_str);
+        let flags = [&format!("--http={http}"), "--write-interval=50ms"];
         let words = self.words("run", &[&flags, more].concat());
         let mut process = Process::start("env", &Vec::from_iter(words.iter().map(String::as_str)));
         process.listens(http).await;

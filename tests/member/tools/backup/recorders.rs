@@ -43,7 +43,7 @@ async fn a_chain_continues_at_the_new_endpoints_of_a_profile() {
     let list = |address: String| fs::write(profile.join("endpoints"), address).expect("written");
     list(old.address().to_string());
     let flag = format!("--profile={}", profile.display());
-    let recorder = destination.record_at("", &[&flag]).await;
+    let recorder = destination.record_with(&[&flag]).await;
     recorder
         .reports("snapshot_timestamp_seconds", |it| it > 0.0)
         .await;
