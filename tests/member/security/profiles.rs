@@ -55,6 +55,20 @@ impl Application {
         let is_the_write = matches!(&notice, Ok(Some(Notice::Events { events, .. })) if events[0].kv.value == step);
         assert!(is_the_write, "{step}: {notice:?}");
     }
+
+    /// A watch stream ends with the password of its token, and the client opens another.
+    async fn resumes(&self) {
+        let next = async || timeout(LIMIT, self.watcher.next()).await.expect("a notice");
+        let notices = (next().await, next().await);
+        let has_resumed = matches!(
+            notices,
+            (
+                Ok(Some(Notice::Disconnected { .. })),
+                Ok(Some(Notice::Resumed { .. }))
+            )
+        );
+        assert!(has_resumed, "{notices:?}");
+    }
 }
 
 #[tokio::test]
@@ -105,6 +119,7 @@ async fn a_password_a_certificate_and_the_cas_rotate_under_holders_and_watchers(
             .change_password("web", password)
             .await
             .expect("it exists");
+        with_password.resumes().await;
         check("password").await;
     }
 
