@@ -216,6 +216,10 @@ async fn every_stream_ends_with_its_access_and_shows_no_later_write() {
             for waiter in streams.waiters {
                 end(async { waiter.await.expect("no panic") }).await;
             }
+            for (key, end) in [("a/lock/", "a/lock0"), ("a/election/", "a/election0")] {
+                let queue = scene.s.call(range(key, end)).await.expect("a read");
+                assert_eq!(queue.count, 1, "only the holder stays in {key}");
+            }
         }
     })
     .await;
