@@ -24,6 +24,7 @@ use keystead_state::{self as state, Refusal, Reply};
 use prost::Message;
 
 use super::audit;
+use super::unary::to_the_end;
 use crate::auth::{Caller, NoToken, PasswordError};
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
@@ -180,11 +181,17 @@ impl Auth {
         request: AuthUserDeleteRequest,
     ) -> Result<AuthUserDeleteResponse, GrpcStatus> {
         let caller = self.member.caller(metadata).await?;
-        self.member.revoke_user(&caller, &request.name).await?;
-        let header = self
-            .propose(metadata, &caller, RecordKind::UserDelete, &request)
-            .await?;
-        Ok(AuthUserDeleteResponse { header })
+        // The call can be cancelled for as long as it waits for a leader.
+        self.member.consensus.read_barrier().await?;
+        let (service, metadata) = (self.clone(), metadata.clone());
+        to_the_end(async move {
+            service.member.revoke_user(&caller, &request.name).await?;
+            let header = service
+                .propose(&metadata, &caller, RecordKind::UserDelete, &request)
+                .await?;
+            Ok(AuthUserDeleteResponse { header })
+        })
+        .await
     }
 
     pub(super) async fn user_change_password(

@@ -13,6 +13,7 @@ use keystead_raft::MemberChange;
 use keystead_state::Refusal;
 
 use super::audit;
+use super::unary::to_the_end;
 use crate::cluster::member_changes;
 use crate::error::GrpcStatus;
 use crate::gate;
@@ -81,16 +82,20 @@ impl Cluster {
         request: MemberRemoveRequest,
     ) -> Result<MemberRemoveResponse, GrpcStatus> {
         let caller = self.local.require_current_root(metadata).await?;
-        let revocations = self.local.revoke_on_removal(&caller, request.id).await?;
-        let removal = MemberChange::Remove(request.id);
-        let removed = self.change(metadata, removal).await;
-        if removed.as_ref().is_err_and(is_refused_removal) {
-            for revocation in &revocations {
-                self.local.withdraw(&caller, revocation).await;
+        let (service, metadata) = (self.clone(), metadata.clone());
+        to_the_end(async move {
+            let revocations = service.local.revoke_on_removal(&caller, request.id).await?;
+            let removal = MemberChange::Remove(request.id);
+            let removed = service.change(&metadata, removal).await;
+            if removed.as_ref().is_err_and(is_refused_removal) {
+                for revocation in &revocations {
+                    service.local.withdraw(&caller, revocation).await;
+                }
             }
-        }
-        let (header, members) = (self.header(), removed?);
-        Ok(MemberRemoveResponse { header, members })
+            let (header, members) = (service.header(), removed?);
+            Ok(MemberRemoveResponse { header, members })
+        })
+        .await
     }
 
     pub(super) async fn member_update(

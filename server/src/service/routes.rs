@@ -9,7 +9,7 @@ use super::history::History;
 use super::maintenance::Maintenance;
 use super::replication::Replication;
 use super::top::Top;
-use super::unary::{serve, serve_to_the_end};
+use super::unary::serve;
 use super::{Services, health, range_stream, replication, snapshot_stream};
 use crate::member::serving::Needs;
 use crate::net::Call;
@@ -61,7 +61,7 @@ static ROUTES: &[Route] = &[
 
     unary("/etcdserverpb.Cluster/MemberAdd", |s, call| serve(call, &s.cluster, Cluster::member_add))
         .gateway(&["cluster/member/add"]).needs(Needs::Cluster),
-    unary("/etcdserverpb.Cluster/MemberRemove", |s, call| serve_to_the_end(call, &s.cluster, Cluster::member_remove))
+    unary("/etcdserverpb.Cluster/MemberRemove", |s, call| serve(call, &s.cluster, Cluster::member_remove))
         .gateway(&["cluster/member/remove"]).needs(Needs::Cluster),
     unary("/etcdserverpb.Cluster/MemberUpdate", |s, call| serve(call, &s.cluster, Cluster::member_update))
         .gateway(&["cluster/member/update"]).needs(Needs::Cluster),
@@ -101,7 +101,7 @@ static ROUTES: &[Route] = &[
         .gateway(&["auth/user/get"]).proposes(Normal),
     unary("/etcdserverpb.Auth/UserList", |s, call| serve(call, &s.auth, Auth::user_list))
         .gateway(&["auth/user/list"]).proposes(Normal),
-    unary("/etcdserverpb.Auth/UserDelete", |s, call| serve_to_the_end(call, &s.auth, Auth::user_delete))
+    unary("/etcdserverpb.Auth/UserDelete", |s, call| serve(call, &s.auth, Auth::user_delete))
         .gateway(&["auth/user/delete"]).proposes(Normal),
     unary("/etcdserverpb.Auth/UserChangePassword", |s, call| serve(call, &s.auth, Auth::user_change_password))
         .gateway(&["auth/user/changepw"]).proposes(Normal),

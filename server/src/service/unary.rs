@@ -37,32 +37,13 @@ pub(super) fn serve<Service, Request, Response, Method>(
     serve_encoded(call, encoded);
 }
 
-/// Like [`serve`], for a method with several proposals: it finishes even if its call is cancelled
-/// between them.
-pub(super) fn serve_to_the_end<Service, Request, Response, Method>(
-    call: Call,
-    service: &Service,
-    method: Method,
-) where
-    Service: Clone + 'static,
-    Request: Message + Default + 'static,
-    Response: Message + 'static,
-    Method: AsyncFnOnce(&Service, &Metadata, Request) -> Result<Response, GrpcStatus> + 'static,
-{
-    serve(
-        call,
-        service,
-        async move |service: &Service, metadata: &Metadata, request: Request| {
-            let (service, metadata) = (service.clone(), metadata.clone());
-            let (reply, result) = tokio::sync::oneshot::channel();
-            spawn_local(
-                async move { drop(reply.send(method(&service, &metadata, request).await)) },
-            );
-            result
-                .await
-                .unwrap_or_else(|_| Err(GrpcStatus::cancelled()))
-        },
-    );
+/// Runs several proposals of a method, even if its call is cancelled between them.
+pub(super) async fn to_the_end<Response: 'static>(
+    steps: impl Future<Output = Result<Response, GrpcStatus>> + 'static,
+) -> Result<Response, GrpcStatus> {
+    let (reply, result) = tokio::sync::oneshot::channel();
+    spawn_local(async move { drop(reply.send(steps.await)) });
+    result.await.map_err(|_| GrpcStatus::cancelled())?
 }
 
 fn serve_encoded(call: Call, method: EncodedMethod) {

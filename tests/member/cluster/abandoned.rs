@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join_all};
 use keystead_proto::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, LeaseRevokeRequest, RangeRequest,
+    AuthUserListRequest, CompactionRequest, DeleteRangeRequest, LeaseRevokeRequest, RangeRequest,
 };
 use keystead_proto::v3electionpb::{CampaignRequest, LeaderKey, ProclaimRequest, ResignRequest};
 use keystead_proto::v3lockpb::{LockRequest, UnlockRequest};
@@ -17,6 +17,7 @@ use tonic::transport::Channel;
 
 use super::{put, write};
 use crate::conformance::requests::{grant, range};
+use crate::conformance::users::{user_add, user_delete};
 
 /// How long a client waits for a call that cannot succeed.
 const PATIENCE: Duration = Duration::from_millis(200);
@@ -55,6 +56,8 @@ async fn no_kind_of_abandoned_write_reaches_the_next_leader() {
     };
     let won = campaign.send(channel.clone()).await.expect("a leader");
     let won: Option<LeaderKey> = won.leader;
+    let user = user_add("ann", "secret").send(channel.clone());
+    user.await.expect("a user");
     let revision = write(&cluster, follower, "key").await;
 
     cluster.member(leader).pause();
@@ -78,12 +81,15 @@ async fn no_kind_of_abandoned_write_reaches_the_next_leader() {
         abandon(UnlockRequest { key: held.key }, &channel),
         abandon(lock("free", 1), &channel),
         abandon(proclamation, &channel),
+        abandon(user_delete("ann"), &channel),
         abandon(ResignRequest { leader: won }, &channel),
     ])
     .await;
 
     // A member passes on its writes in order, so the abandoned ones would precede this one.
     assert_eq!(write(&cluster, follower, "later").await, revision + 1);
+    let listed = AuthUserListRequest {}.send(channel.clone()).await;
+    assert_eq!(listed.expect("the users").users, ["ann"]);
     let uncompacted = RangeRequest {
         revision: revision - 1,
         ..range("key", "")

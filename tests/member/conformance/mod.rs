@@ -29,6 +29,6 @@ mod start;
 mod tokens;
 mod traces;
 mod txn;
-mod users;
+pub(crate) mod users;
 mod watch;
 mod wire;

@@ -12,7 +12,7 @@ use super::requests::{FROM_KEY, put};
 /// A low bcrypt cost makes the tests fast; they do not test password hashing.
 pub(super) const CHEAP: [&str; 2] = ["--bcrypt-cost", "4"];
 
-pub(super) fn user_add(name: &str, password: &str) -> AuthUserAddRequest {
+pub(crate) fn user_add(name: &str, password: &str) -> AuthUserAddRequest {
     AuthUserAddRequest {
         name: name.to_owned(),
         password: password.to_owned(),
@@ -39,7 +39,7 @@ pub(super) fn user_get(name: &str) -> AuthUserGetRequest {
     AuthUserGetRequest { name }
 }
 
-pub(super) fn user_delete(name: &str) -> AuthUserDeleteRequest {
+pub(crate) fn user_delete(name: &str) -> AuthUserDeleteRequest {
     let name = name.to_owned();
     AuthUserDeleteRequest { name }
 }
