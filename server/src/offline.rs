@@ -16,7 +16,7 @@ use keystead_storage::data_dir::{DataDir, DataDirError, Identity, Marker};
 use keystead_tls::Revocations;
 
 pub use keystead_mvcc::{Defragmented, HashKv};
-pub use keystead_raft::{LOST_REVISIONS, PeerState, Recovery, RecoveryError};
+pub use keystead_raft::{LOST_REVISIONS, PeerState, Recovery, RecoveryError, bump_to_clock};
 
 use crate::config::Config;
 use crate::lifecycle::peer_tls;

@@ -28,10 +28,10 @@ pub struct Recover {
     /// The directory of the member's log, if it has a separate one
     #[arg(long, value_name = "DIRECTORY")]
     wal_dir: Option<PathBuf>,
-    /// Add this to the revision, and compact all earlier ones. It must exceed the number of lost
-    /// writes; 0 is only safe if this member has all writes
-    #[arg(long, value_name = "N", default_value_t = offline::LOST_REVISIONS, value_parser = clap::value_parser!(u64).range(..1 << 61))]
-    bump_revision: u64,
+    /// Add this to the revision, instead of taking the new one from the clock. It must exceed the
+    /// number of lost writes; 0 is only safe if this member has all writes
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..1 << 61))]
+    bump_revision: Option<u64>,
     /// Let clients continue to renew their leases. Only safe if this member has all writes
     #[arg(long)]
     keep_leases: bool,
@@ -65,7 +65,10 @@ impl Recover {
             }
             _ => 0,
         };
-        let bump_revision = past_other_sites(self.bump_revision, highest - recovery.revision());
+        let bump_revision = match self.bump_revision {
+            Some(bump) => past_other_sites(bump, highest - recovery.revision()),
+            None => offline::bump_to_clock(recovery.revision(), highest),
+        };
 
         report("The recovery keeps every write that this member has, and discards:");
         for (member, state) in &recovery.dropped {

@@ -14,6 +14,7 @@ use keystead_proto::replication::{
     AbortRequest, AbortResponse, DemoteRequest, PromoteRequest, PromoteResponse, ResumeRequest,
     StatusRequest, StatusResponse,
 };
+use keystead_server::offline::LOST_REVISIONS;
 use keystead_status::Member;
 use prost::Message;
 
@@ -57,15 +58,10 @@ Example: keystead --endpoints 10.0.1.1:2379 standby promote")]
         /// lost, and existing leases cannot be renewed
         #[arg(long)]
         force: bool,
-        /// With --force: add this to the revision, and compact all earlier ones. It must exceed the
-        /// number of lost writes
-        #[arg(
-            long,
-            value_name = "N",
-            default_value_t = 1_000_000_000,
-            requires = "force"
-        )]
-        bump_revision: u64,
+        /// With --force: add this to the revision, instead of taking the new one from the clock. It
+        /// must exceed the number of lost writes
+        #[arg(long, value_name = "N", requires = "force")]
+        bump_revision: Option<u64>,
     },
     /// Makes the cluster refuse all reads and writes, so that another one can take over
     #[command(after_help = "\
@@ -112,7 +108,8 @@ impl Standby {
                 status(&context.client).await?;
                 let request = PromoteRequest {
                     force,
-                    bump_revision: if force { bump_revision } else { 0 },
+                    bump_revision: bump_revision.unwrap_or(LOST_REVISIONS),
+                    bump_to_clock: bump_revision.is_none(),
                 };
                 let limit = context.explicit_timeout.unwrap_or(PROMOTION_TIMEOUT);
                 let promoted: PromoteResponse =

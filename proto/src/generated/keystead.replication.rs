@@ -121,6 +121,9 @@ pub struct PromoteRequest {
     /// How far the revision jumps with `force`.
     #[prost(uint64, tag = "2")]
     pub bump_revision: u64,
+    /// Takes the new revision from the clock instead. Members of 0.7.0 and earlier ignore this.
+    #[prost(bool, tag = "3")]
+    pub bump_to_clock: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PromoteResponse {

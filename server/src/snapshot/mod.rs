@@ -41,11 +41,11 @@ pub use buckets::Origin;
 pub(crate) use difference::{Difference, DifferenceError};
 pub use end_state::{EndState, read_end_state, read_revision, rows_at};
 pub use file_error::{FileError, FileProblem};
+pub use keystead_raft::clock_revision;
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};
 pub use restore::{
-    Bump, Restore, RestoreError, Restored, check_member, clock_revision, initial_members, restore,
-    was_used,
+    Bump, Restore, RestoreError, Restored, check_member, initial_members, restore, was_used,
 };
 pub(crate) use save::{Snapshot, Stamps};
 pub use status::{FileStatus, status};

@@ -15,7 +15,6 @@ use std::mem;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
-use std::time::SystemTime;
 
 use bytes::Bytes;
 use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
@@ -72,16 +71,9 @@ pub enum Bump {
     By(u64),
     /// To this revision.
     To(i64),
-    /// To this [revision of the clock](clock_revision), or far beyond those of the file and its
+    /// To this [revision of the clock](super::clock_revision), or far beyond those of the file and its
     /// backup if they have passed it.
     AtLeastTo(i64),
-}
-
-/// A revision that grows by 10,000 per second, as `date +%s0000` does. It exceeds those of a cluster
-/// that has written more slowly on average, however often that was restored.
-pub fn clock_revision() -> i64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    (now.as_micros() / 100) as i64
 }
 
 impl Bump {

@@ -21,7 +21,6 @@ from site_clients import PATIENCE, SERVICES, GoWatch
 from sites import DETACHED_SECS, HAS_GO, WORKER, Site, Sites
 from testbed import Relay, free_port
 
-DEFAULT_BUMP = 1_000_000_000
 # What the agent logs if the cluster has another id, and does not descend from the backup.
 REFUSAL = "its own directory or prefix"
 
@@ -92,13 +91,13 @@ class SiteSteps:
         # The agent may have been given a new location for a restored cluster that this standby never followed.
         self._may_need_new_backup |= world.primary.state != "follows" and self._backup.name.endswith("+")
         world.other.state = "lost"
-        self._force(world.primary.known_losses)
+        self._force()
 
     def recover(self, site: Site) -> None:
         """Recovers the first member of a site that is down. It is a mistake if the other site has taken over."""
         world, survivor = self.world, site.hosts[0]
         known_losses = world.losses if site.absent_since is None else site.absent_since
-        command = run(keystead("recover", "--config-file", survivor.config, "--yes", *self._bump(known_losses)))
+        command = run(keystead("recover", "--config-file", survivor.config, "--yes"))
         if not world.record(command):
             if site is world.primary or "has taken over" not in command.stderr:
                 raise BrokenRule(PROGRESS, f"{site} cannot be recovered: {command.stderr}")
@@ -124,7 +123,7 @@ class SiteSteps:
             raise BrokenRule(ONE_PRIMARY, f"{site} was recovered as a primary, although {world.primary} has taken over")
         if not is_primary and site is world.primary:
             # The survivor has missed the promotion of its own site.
-            self._force(-1)
+            self._force()
 
     def save(self) -> None:
         self.snapshot = self._directory / "snapshot.db"
@@ -283,17 +282,12 @@ class SiteSteps:
         file.unlink(missing_ok=True)
         return restore_newest(self._backup, "--snapshot-file", file)
 
-    def _force(self, known_losses: int) -> None:
+    def _force(self) -> None:
         world = self.world
-        command = world.command(world.primary, "standby", "promote", "--force", *self._bump(known_losses))
+        command = world.command(world.primary, "standby", "promote", "--force")
         world.lose_writes()
         self._must(self._operate(command))
         world.counts["forced promotions"] += 1
-
-    def _bump(self, known_losses: int) -> list[str]:
-        """The manual asks for a higher bump only for data that were down or disconnected during an earlier one."""
-        is_informed = known_losses == self.world.losses
-        return [] if is_informed else [f"--bump-revision={self.world.highest_revision + DEFAULT_BUMP}"]
 
     def _create_standby(self, site: Site, *flags: str) -> None:
         before, addresses = self._deployment.member_names(), [host.address for host in site.hosts]

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{MemberAddRequest, MemberListRequest};
+use keystead_server::snapshot::clock_revision;
 use keystead_tests::{
     Cluster, Kind, Link, Server, Unary, eventually, free_address, keep_alive, keystead, output_of,
 };
@@ -188,12 +189,18 @@ async fn the_force_flag_raises_the_revision_and_ends_leases_except_under_etcds_n
         if is_etcd {
             server.run_as_etcd();
         }
+        let before = clock_revision();
         server.launch_with(&["--force-new-cluster".to_owned()], &BTreeMap::new());
         server.response_or_end().await.expect("it starts");
 
         let written = put("k", "v").send(server.channel()).await.expect("a put");
         let revision = written.header.expect("a header").revision;
-        assert_eq!(revision, if is_etcd { 2 } else { 1_000_000_002 });
+        let expected = if is_etcd {
+            2..=2
+        } else {
+            before..=clock_revision()
+        };
+        assert!(expected.contains(&revision), "{revision}");
         let ttl = keep_alive(server.channel(), 1).await.expect("a response");
         assert_eq!(ttl > 0, is_etcd);
     }

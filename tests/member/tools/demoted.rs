@@ -165,6 +165,7 @@ async fn a_demoted_member_reports_its_role_and_its_clients_resume_after_a_promot
     let request = PromoteRequest {
         force: true,
         bump_revision: 0,
+        bump_to_clock: false,
     };
     let mut replication = ReplicationClient::new(server.channel());
     eventually("a promotion", async || {

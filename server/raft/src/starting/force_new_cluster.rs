@@ -21,6 +21,7 @@ use prost::Message as _;
 use tokio::sync::oneshot;
 
 use crate::config::Config;
+use crate::lost_revisions::bump_to_clock;
 use crate::lost_terms::clock_term;
 use crate::member_state::incarnation::random_id;
 use crate::types::encoding::{self, AppliedState, DecodeError};
@@ -32,9 +33,6 @@ pub(super) const READ_BYTES: usize = 4 << 20;
 /// More elections than the lost members can have held without the survivor. It raises the term even
 /// if the [clock](clock_term) is behind.
 const LOST_TERMS: u64 = 100_000;
-
-/// More revisions than the lost members can have written without the survivor.
-pub const LOST_REVISIONS: u64 = 1_000_000_000;
 
 /// Why the recovery failed. It is safe to repeat.
 #[derive(Debug, thiserror::Error)]
@@ -64,8 +62,9 @@ impl From<DecodeError> for ForceError {
     }
 }
 
-/// What `--force-new-cluster` gives up, because the member may lack writes.
-pub(super) fn loss_by_flag(config: &Config) -> Option<HistoryLoss> {
+/// What `--force-new-cluster` gives up, because the member may lack writes. Its store is at
+/// `revision`.
+pub(super) fn loss_by_flag(config: &Config, revision: i64) -> Option<HistoryLoss> {
     if config.force_keeps_history {
         tracing::warn!(
             "--force-new-cluster keeps the revision and the leases: if this member lacks writes, a lock can have two \
@@ -75,7 +74,7 @@ pub(super) fn loss_by_flag(config: &Config) -> Option<HistoryLoss> {
     }
     Some(HistoryLoss {
         timeline_id: random_id(),
-        bump_revision: LOST_REVISIONS,
+        bump_revision: bump_to_clock(revision, 0),
         keep_leases: false,
     })
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::thread;
 
 use bytes::Bytes;
+use keystead_mvcc::Read as _;
 use keystead_mvcc::{self as mvcc, Store};
 use keystead_state::{Reader, State};
 use keystead_storage::blocking::{simulated, wait_for};
@@ -185,7 +186,7 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
              `keystead recover` if the quorum is lost again"
         );
     } else if config.force_new_cluster {
-        let loss = force_new_cluster::loss_by_flag(config);
+        let loss = force_new_cluster::loss_by_flag(config, opened.store.current());
         force_new_cluster::force(config, &wal, &mut recovered, applied_state.as_ref(), loss)
             .await?;
     }

@@ -10,7 +10,6 @@ use keystead_proto::replication::{
     AbortRequest, AbortResponse, DemoteRequest, DemoteResponse, HandOverRequest, HandOverResponse,
     PromoteRequest, PromoteResponse, ResumeRequest, ResumeResponse, StatusRequest, StatusResponse,
 };
-use keystead_raft::clock_term;
 use keystead_state::{Conflict, Refusal};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -164,8 +163,7 @@ impl Replication {
             ));
         }
         if is_superseded {
-            // The clients of the overruled cluster come here.
-            promotion::pass_term(&self.member, clock_term()).await?;
+            promotion::pass_successor(&self.member).await?;
         }
         let resumed = lineage.is_held() || is_superseded;
         if resumed {

@@ -3,14 +3,14 @@
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
-use keystead_proto::internal::{Promotion, Role, Stage, TakeOver};
+use keystead_proto::internal::{HistoryLoss, LaterRecordKind, Promotion, Role, Stage, TakeOver};
 use keystead_proto::replication::{AbortResponse, PromoteRequest, PromoteResponse};
-use keystead_raft::clock_term;
+use keystead_raft::{bump_to_clock, clock_term};
 use keystead_state::{Conflict, Refusal};
 use tokio::time::sleep;
 
 use crate::error::{Code, GrpcStatus};
-use crate::member::cluster_role::client_urls;
+use crate::member::cluster_role::{client_urls, own_record};
 use crate::member::local_member::LocalMember;
 use crate::replicator::{Replicator, Switchover};
 use crate::standby::ticket;
@@ -46,11 +46,11 @@ pub(super) async fn promote(
         Role::Primary => done
             .warnings
             .extend(request.force.then(|| two_primaries(member))),
-        Role::Demoted if request.force && request.bump_revision == 0 => {
+        Role::Demoted if request.force && bump(member, request) == 0 => {
             member.change_role(Role::Primary, 0).await?;
         }
         _ if request.force && has_whole_state => {
-            done.warnings = force(member, past_source(member, request.bump_revision)).await?
+            done.warnings = force(member, bump(member, request)).await?
         }
         Role::Loading => return Err(Refusal::StillLoading.into()),
         Role::Demoted => {
@@ -122,16 +122,34 @@ async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> Gr
     unfinished(member, cause)
 }
 
-/// A recovery or a restore may have bumped the source's revision too. The bump then counts from the
-/// last revision that this cluster has seen there.
-fn past_source(member: &LocalMember, bump: u64) -> u64 {
-    let lineage = member.reader.lineage();
-    let seen = member.role_status().report.source_revision;
-    let lead = seen.max(lineage.source_revision) - member.reader.store().current();
-    match u64::try_from(lead) {
+/// How far a forced promotion raises the revision. A recovery or a restore may have bumped the
+/// source's revision too. The bump then counts from the last revision that this cluster has seen
+/// there.
+fn bump(member: &LocalMember, request: PromoteRequest) -> u64 {
+    let (lineage, current) = (member.reader.lineage(), member.reader.store().current());
+    let reported = member.role_status().report.source_revision;
+    let seen = reported.max(lineage.source_revision);
+    if request.bump_to_clock {
+        return bump_to_clock(current, seen);
+    }
+    let bump = request.bump_revision;
+    match u64::try_from(seen - current) {
         Ok(lead) if bump > 0 && (lineage.is_held() || lead >= bump) => bump.saturating_add(lead),
         _ => bump,
     }
+}
+
+/// Prepares a superseded primary for the clients of the cluster that it overrules. That cluster's
+/// writes are lost, as in a recovery.
+pub(super) async fn pass_successor(member: &LocalMember) -> Result<(), Refusal> {
+    pass_term(member, clock_term()).await?;
+    let loss = HistoryLoss {
+        timeline_id: member.random_id(),
+        bump_revision: bump_to_clock(member.reader.store().current(), 0),
+        keep_leases: false,
+    };
+    let record = own_record(LaterRecordKind::Recovery, &loss);
+    member.consensus.propose_one(record).await.map(drop)
 }
 
 /// Promotes without the source. Returns the warnings.
@@ -164,7 +182,7 @@ async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, 
 /// Raises the cluster's Raft term above `term`, unless that is 0. The promoted cluster keeps its
 /// source's id, and clients such as Patroni reject every response with a lower term than they have
 /// seen for that id.
-pub(super) async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
+async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
     if term == 0 || member.consensus.status().term >= term.saturating_add(TERM_MARGIN) {
         return Ok(());
     }

@@ -129,6 +129,7 @@ pub(super) async fn promote(client: &Client, bump: Option<u64>) -> Result<Promot
     let request = PromoteRequest {
         force: bump.is_some(),
         bump_revision: bump.unwrap_or(0),
+        bump_to_clock: false,
     };
     client
         .unary("/keystead.replication.Replication/Promote", &request)

@@ -85,6 +85,7 @@ async fn writes_that_race_a_demotion_are_not_passed_on_and_a_promotion_needs_a_s
     let request = PromoteRequest {
         force: true,
         bump_revision: 1000,
+        bump_to_clock: false,
     };
     replication.promote(request).await.expect("promoted");
     let why = consumer.needs_snapshot().await;

@@ -162,8 +162,10 @@ async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check(
     shows(&old, "/readyz", "has taken over").await;
     shows(&new, "/health", r#""true""#).await;
 
+    let overruled = put(&new.client(), "k", "new").await;
     old.succeed(0, &["resume"]).await;
     shows(&old, "/health", r#""true""#).await;
+    assert!(put(&old.client(), "k", "old").await > overruled);
     shows(&new, "/health", "SUPERSEDED").await;
     new.refuses(&["resume"], "made the primary later").await;
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use keystead_client::{Compact, KeyRange, Notice, Watch};
+use keystead_server::snapshot::clock_revision;
 use keystead_tests::{Kind, eventually};
 use tokio::time::{sleep, timeout};
 
@@ -35,9 +36,11 @@ async fn a_forced_promotion_tells_watchers_that_writes_were_lost() {
     let refused = standby.command(0, &["promote"]).await;
     let advice = String::from_utf8_lossy(&refused.stderr);
     assert!(advice.contains("--force"), "{refused:?}");
+    let before = clock_revision();
     let promoted = standby.succeed(0, &["promote", "--force"]).await;
     assert_eq!(promoted["source_revision"], kept);
-    assert_eq!(promoted["revision"], kept + 1_000_000_000);
+    let new = promoted["revision"].as_i64().expect("a number");
+    assert!((before..=clock_revision()).contains(&new), "{new}");
     let repeated = standby.succeed(0, &["promote", "--force"]).await;
     assert_eq!(repeated["revision"], promoted["revision"]);
 
