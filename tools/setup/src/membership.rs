@@ -131,7 +131,7 @@ impl ClusterDir {
         } else if let Some(old) = &old {
             self.record_departure(&old.name())?;
         }
-        self.first_keys().record(&new.name, generation)?;
+        self.record_arrival(&new.name, generation)?;
         files::create_private_dir(&new.dir, &contents)?;
         if let Some(primary) = &joining.primary {
             updated.extend(self.link_sites(primary, validity).await?);

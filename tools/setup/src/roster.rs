@@ -55,6 +55,15 @@ impl ClusterDir {
         }
     }
 
+    /// Records a new member or user. The departure of an earlier one of that name no longer counts.
+    pub(crate) fn record_arrival(&self, name: &str, generation: u64) -> Result<()> {
+        let departed = self.path.join(REMOVED).join(name);
+        if files::exists(&departed)? {
+            self.put_away(&departed)?;
+        }
+        self.first_keys().record(name, generation)
+    }
+
     /// Records that a member has left which had no directory to put away.
     pub(crate) fn record_departure(&self, name: &str) -> Result<()> {
         // A name that another tool has given need not be valid as that of a directory.

@@ -79,14 +79,14 @@ impl ClusterDir {
         let mut dirs = Vec::new();
         for member in &added {
             let generation = self.revoke_member(primary, &member.name).await?;
-            self.first_keys().record(&member.name, generation)?;
             let contents = self.member(member, generation, &cluster, Some(model), validity)?;
-            dirs.push((&member.dir, contents));
+            dirs.push((member, generation, contents));
         }
         let endpoints = Vec::from_iter(site.hosts.iter().map(Host::client_url));
         self.withdraw(name, &old, &endpoints)?;
-        for (dir, contents) in dirs {
-            files::create_private_dir(dir, &contents)?;
+        for (member, generation, contents) in dirs {
+            self.record_arrival(&member.name, generation)?;
+            files::create_private_dir(&member.dir, &contents)?;
         }
         if files::exists(&profile)? {
             files::replace(

@@ -277,6 +277,12 @@ fn nothing_is_renewed_or_rotated_without_a_member_or_profile_that_is_on_record()
         for step in steps {
             open().rotate(step).expect("it has left");
         }
+        open().record_arrival(name, 2).expect("its name is reused");
+        let renewed = renew(&dir, &[], None);
+        assert!(
+            matches!(renewed, Err(Error::MissingHolders { .. })),
+            "{name}"
+        );
     }
 }
 

@@ -79,7 +79,7 @@ impl ClusterDir {
             let cluster = None;
             self.store(client, &Revocation { cluster, ..earlier })
                 .await?;
-            self.first_keys().record(name, subject.generation)?;
+            self.record_arrival(name, subject.generation)?;
         }
         if user.is_for_gateway {
             let password = format!("{:032x}", u128::from_le_bytes(random()?));
