@@ -63,6 +63,10 @@ async fn a_file_from_windows_is_imported_and_exported_as_it_was() {
             "add --prefix",
         )
         .await;
+        let whole = r#"{"prefix": "", "keys": {}}"#;
+        fs::write(server.directory().join("whole.json"), whole).expect("a file");
+        fails(server, "import whole.json --prune", "--raw-prefix").await;
+        ok(server, "import whole.json --prune --raw-prefix --dry-run").await;
         fs::write(server.directory().join("app.toml"), "[db]\nport = 5432").expect("written");
         fails(server, "import app.toml --prune", "add --prefix").await;
         fails(

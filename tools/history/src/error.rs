@@ -124,7 +124,8 @@ pub enum Error {
     },
     /// Pruning was requested, but no prefix limits which keys are deleted.
     #[error(
-        "the file has no \"prefix\", so --prune would delete all other keys of the cluster; add --prefix"
+        "the file has no \"prefix\", so --prune would delete all other keys of the cluster; add --prefix, or \
+         --prefix '' --raw-prefix for the whole store"
     )]
     NoPrefix,
     /// Pruning was requested for what may be the error message of a failed download.

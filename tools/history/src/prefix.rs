@@ -32,16 +32,18 @@ impl Prefix {
         !self.is_raw && !self.bytes.is_empty() && !is_directory(&self.bytes)
     }
 
-    /// Checks a key that begins with the prefix.
+    /// Checks a key that begins with the prefix. The items of the list `app` belong to `app`.
     ///
     /// # Errors
     /// [`Error::AmbiguousPrefix`].
     pub(crate) fn check(&self, key: &[u8]) -> Result<(), Error> {
         match key.get(self.bytes.len()) {
-            Some(next) if *next != b'/' && self.is_ambiguous() => Err(Error::AmbiguousPrefix {
-                prefix: String::from_utf8_lossy(&self.bytes).into_owned(),
-                key: String::from_utf8_lossy(key).into_owned(),
-            }),
+            Some(next) if !matches!(next, b'/' | b'[') && self.is_ambiguous() => {
+                Err(Error::AmbiguousPrefix {
+                    prefix: String::from_utf8_lossy(&self.bytes).into_owned(),
+                    key: String::from_utf8_lossy(key).into_owned(),
+                })
+            }
             _ => Ok(()),
         }
     }
@@ -60,6 +62,7 @@ mod tests {
             ("grü", "grün", true),
             ("app", "app", false),
             ("app", "app/db", false),
+            ("app", "app[0]", false),
             ("app/", "app/db", false),
             ("app.", "app.db", false),
             ("", "app", false),

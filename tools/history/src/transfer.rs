@@ -126,7 +126,7 @@ impl Import {
         let prefix = file
             .prefix
             .clone()
-            .filter(|it| file.origin == Origin::Export || !it.is_empty());
+            .filter(|it| self.is_prefix_raw || !it.is_empty());
         let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
         let stored = point_in_time::keys(client, &prefix.range(), 0).await?;
         stored
