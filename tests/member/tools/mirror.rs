@@ -123,6 +123,31 @@ async fn keys_that_the_source_lacks_are_deleted_or_kept_only_on_request() {
 }
 
 #[tokio::test]
+async fn a_mirror_neither_prunes_by_mistake_nor_copies_its_own_writes() {
+    let (source, to) = (Server::keystead().await, Server::keystead().await);
+    let refuses = async |destination: &Server, flags: &[&str], cause| {
+        let mut refused = mirror(&source, destination.address(), flags);
+        assert!(!refused.ended().await.success());
+        refused.logs(cause).await;
+    };
+    change(&to, "a/1=old b=own").await;
+    refuses(&to, &["--prune"], "the source has no key").await;
+
+    change(&source, "a/1=new").await;
+    let whole_store = ["--no-dest-prefix", "--prune", "--raw-prefix"];
+    refuses(&to, &whole_store[..2], "an empty prefix").await;
+    refuses(&source, &whole_store, "the destination is the source").await;
+    refuses(
+        &source,
+        &["--dest-prefix=a/b/"],
+        "the destination is the source",
+    )
+    .await;
+    shows(&source, "a/1=new").await;
+    shows(&to, "a/1=old b=own").await;
+}
+
+#[tokio::test]
 async fn as_etcdctl_it_copies_keys_with_leases_and_keeps_the_destinations_own() {
     let (source, to) = (Server::keystead().await, Server::keystead().await);
     put_leased(&client(&source), "a/lock").await;

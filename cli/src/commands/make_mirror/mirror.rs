@@ -58,7 +58,15 @@ impl Mirror<'_> {
             keys_only: true,
             ..Range::new(self.source_keys())
         };
-        let revision = self.source.range(any_key).await?.header.revision;
+        let found = self.source.range(any_key).await?;
+        let revision = found.header.revision;
+        match found.kvs.first() {
+            Some(kv) if self.feeds_itself(kv, found.header.cluster_id).await => {
+                return Err(Error::OwnSource);
+            }
+            None if self.extra_keys == ExtraKeys::Delete => return Err(Error::EmptySource),
+            _ => {}
+        }
         if self.extra_keys != ExtraKeys::Keep {
             let mut outage = Outage::default();
             while let Err(error) = self.settle_extra_keys(revision).await {
@@ -71,6 +79,25 @@ impl Mirror<'_> {
         }
         self.copy_existing(revision).await?;
         self.copy_changes(revision + 1).await
+    }
+
+    /// Whether one prefix contains the other within one cluster. `kv` is a key of the source. The
+    /// cluster ID alone does not tell, because all clusters with default settings share it.
+    async fn feeds_itself(&self, kv: &KeyValue, cluster_id: u64) -> bool {
+        let (old, new) = (&self.prefix, &self.new_prefix);
+        if old == new || !(old.starts_with(new) || new.starts_with(old)) {
+            return false;
+        }
+        let same_key = Range::new(KeyRange::key(kv.key.clone()));
+        // The user at the destination need not be permitted to read that key.
+        self.destination
+            .client
+            .range(same_key)
+            .await
+            .is_ok_and(|found| {
+                let is_same = |it: &KeyValue| it.create_revision == kv.create_revision;
+                found.header.cluster_id == cluster_id && found.kvs.iter().any(is_same)
+            })
     }
 
     /// Deletes or refuses the keys that the source lacks at `revision`. Keys with leases belong to
@@ -221,6 +248,16 @@ pub enum Error {
          them, or --merge to keep them"
     )]
     ExtraKey(String),
+    /// The source has no key, as after a typing mistake in the prefix.
+    #[error(
+        "the source has no key with this prefix, so --prune would only empty the destination; nothing was deleted"
+    )]
+    EmptySource,
+    /// The mirror would copy its own writes, or prune its source.
+    #[error(
+        "the destination is the source, and one prefix contains the other, so nothing was copied"
+    )]
+    OwnSource,
     /// A change was refused. All changes before the given revision are copied.
     #[error(
         "at the destination: {0}; all changes before revision {1} are copied: continue with --rev {1}"

@@ -3,7 +3,8 @@
 mod destination;
 mod mirror;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use keystead_client::{Client, ConnectOptions, KeyRange};
 use keystead_config::Defaults;
 use tokio::time::sleep;
 
-use crate::arguments::require_directory;
+use crate::arguments::{refuse_empty_prefix, require_directory};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{self, Context, bytes};
 use crate::output::Printer;
@@ -107,12 +108,15 @@ impl MakeMirror {
                 require_directory(prefix, self.raw_prefix)?;
             }
         }
-        let client = self.connect(destination, &context).await?;
         let new_prefix = match (self.no_dest_prefix, self.dest_prefix.is_empty()) {
             (true, _) => Bytes::new(),
             (false, true) => bytes(&self.prefix),
             (false, false) => bytes(&self.dest_prefix),
         };
+        if self.prune {
+            refuse_empty_prefix(OsStr::from_bytes(&new_prefix), self.raw_prefix)?;
+        }
+        let client = self.connect(destination, &context).await?;
         let is_etcdctl = context.defaults == Defaults::Etcd;
         let copied = AtomicU64::new(0);
         let mirror = Mirror {
