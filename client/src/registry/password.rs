@@ -3,32 +3,42 @@
 
 use keystead_tls::REDACTED;
 
-/// The parameter that carries the password in the URLs of JDBC and PostgreSQL.
-const PARAMETER: &str = "password=";
-
 /// Returns `address` with a placeholder for each password.
 pub(super) fn redacted(address: &str) -> String {
     let (scheme, rest) = address.split_at(address.find("://").map_or(0, |at| at + 3));
     let rest = match rest.rsplit_once('@') {
-        Some((login, host)) if !address.starts_with("unix") => match user_with_password(login) {
-            Some(user) => &format!("{user}:{REDACTED}@{host}"),
-            None => rest,
-        },
+        Some((login, host))
+            if !matches!(
+                address.split_once(':'),
+                Some(("unix" | "unixs" | "unix-abstract", _))
+            ) =>
+        {
+            match user_with_password(login) {
+                Some(user) => &format!("{user}:{REDACTED}@{host}"),
+                None => rest,
+            }
+        }
         _ => rest,
     };
 
-    let is_separator = |letter| matches!(letter, '?' | '&' | ';');
+    let is_separator = |letter| matches!(letter, '?' | '&' | ';' | ',');
     let mut shown = scheme.to_owned();
     for part in rest.split_inclusive(is_separator) {
         let text = part.trim_end_matches(is_separator);
-        match text.split_at_checked(PARAMETER.len()) {
-            Some((name, value)) if name.eq_ignore_ascii_case(PARAMETER) && !value.is_empty() => {
-                shown.extend([name, REDACTED, &part[text.len()..]]);
+        match text.split_once('=') {
+            Some((name, value)) if is_password(name) && !value.is_empty() => {
+                shown.extend([name, "=", REDACTED, &part[text.len()..]]);
             }
             _ => shown += part,
         }
     }
     shown
+}
+
+/// Whether a parameter carries a password in the addresses of JDBC, ODBC, PostgreSQL or Redis.
+fn is_password(parameter: &str) -> bool {
+    let name = parameter.to_ascii_lowercase();
+    name.ends_with("password") || matches!(&*name, "pass" | "passwd" | "pwd")
 }
 
 /// The user, if the text before an `@` is `USER:PASSWORD`. A password may contain a slash, but an
@@ -58,6 +68,12 @@ mod tests {
             ("redis://:pw@cache", "redis://:*@cache"),
             ("amqp://app:a/b@c@mq", "amqp://app:*@mq"),
             ("app:pw@db:3306", "app:*@db:3306"),
+            ("unixadmin:pw@db:3306", "unixadmin:*@db:3306"),
+            (
+                "cache:6379,password=pw,ssl=true",
+                "cache:6379,password=*,ssl=true",
+            ),
+            ("db:5432?sslpassword=a&PWD=b", "db:5432?sslpassword=*&PWD=*"),
             (
                 "jdbc:mysql://db:3306/a?Password=p@w&x=1",
                 "jdbc:mysql://db:3306/a?Password=*&x=1",
@@ -71,6 +87,7 @@ mod tests {
         }
         for address in [
             "10.0.0.1:80",
+            "http://web:80?bypass=1",
             "postgres://app@db:5432/shop",
             "http://web:80/@me",
             "http://[fd00::1]/@me",
