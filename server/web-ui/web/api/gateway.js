@@ -212,6 +212,10 @@ function refusal(status, body) {
   if (/user name is empty|invalid auth token|revision of auth store is old|authentication failed/.test(message)) {
     return new CallError("login", message);
   }
+  // `keystead ui` reports this for the certificate of its profile.
+  if (message.includes("certificate as revoked")) {
+    return Object.assign(new CallError("unavailable", message), { endsAccess: true });
+  }
   if (message.includes("has been compacted")) return new CallError("compacted", message);
   // Learners, standbys and demoted clusters all refuse with this text.
   if (message.includes("rpc not supported for learner")) return new CallError("role", message);
