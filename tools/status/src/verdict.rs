@@ -106,7 +106,8 @@ fn all_well(cluster: &Cluster, _: Confirmed) -> Finding {
 
 fn two_primaries(cluster: &Cluster) -> Option<Finding> {
     let sentence = "Split brain: another cluster with the same history is a primary too.";
-    let advice = "Stop or demote one of them. The standby status shows which one has taken over.";
+    let advice =
+        "The standby status shows which one has taken over. Keep that one, and stop the other.";
     let finding = Finding::new(Bad, sentence).advise(advice);
     (cluster.highest("keystead_standby_two_primaries")? > 0.0).then(|| finding.run(STANDBY_STATUS))
 }

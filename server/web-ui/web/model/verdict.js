@@ -102,7 +102,7 @@ function* twoPrimaries({ members }) {
     yield {
       tone: "bad",
       sentence: "Split brain: another cluster with the same history is a primary too.",
-      advice: "Stop or demote one of them. The standby status shows which one has taken over.",
+      advice: "The standby status shows which one has taken over. Keep that one, and stop the other.",
       commands: STANDBY_STATUS,
     };
   } else if (highest(members, "keystead_standby_source_unconfirmed")) {
