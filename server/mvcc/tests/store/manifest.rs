@@ -166,8 +166,11 @@ fn a_mismatch_is_no_proof_of_damage_and_only_a_salvage_copies_the_store() {
     let (mut harness, hide) = with_two_rows();
     harness.flusher.checkpoint().expect("written");
     hide(&environment(&harness));
-    assert_eq!(named(harness.store.scrub()), Err("storage"));
+    assert_eq!(named(harness.store.events(2, 2, 1)), Err("storage"));
     assert_eq!(harness.store.counters().damaged_reads, 0);
+    // The scrub also reads the page, whose structure does prove this damage.
+    assert_eq!(named(harness.store.scrub()), Err("storage"));
+    assert_eq!(harness.store.counters().damaged_reads, 1);
 
     // The checkpoint keeps this start from reading the rows.
     drop((harness.store, harness.writer, harness.flusher));
