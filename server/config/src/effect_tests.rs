@@ -52,6 +52,8 @@ fn other_value(flag: &Flag) -> String {
         ("auth-token", _) => "",
         ("auto-compaction-mode", _) => "revision",
         ("auto-compaction-retention", _) => "7",
+        // These tests use etcd's defaults, under which it is off.
+        ("auto-disarm-nospace", _) => "true",
         ("bcrypt-cost" | "heartbeat-interval", _) => "7",
         ("cipher-suites", _) => "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         ("discovery-endpoints" | "discovery-user" | "standby-of", _) => "b:7",
