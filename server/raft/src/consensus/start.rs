@@ -30,6 +30,7 @@ use crate::reading::reads;
 use crate::serving::PeerListener;
 use crate::starting::core::{self, Core};
 use crate::starting::open::{self, Parts, StartError};
+use crate::starting::recovery::open_for_start;
 
 impl Consensus {
     /// Starts the member on its data directory, and blocks until it is ready: every entry that is
@@ -58,7 +59,7 @@ impl Consensus {
         observer: Arc<dyn Observer>,
         opened: impl FnOnce(LogReader, Arc<MemberState>),
     ) -> Result<(Self, Reader), StartError> {
-        let parts = open::open(&config, log).await?;
+        let parts = open_for_start(&config, log).await?;
         check_data(&config, &parts.reader, &*observer)?;
 
         let member_state = load_member_state(&config, &parts.reader)?;

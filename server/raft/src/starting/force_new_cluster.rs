@@ -62,7 +62,7 @@ impl From<DecodeError> for ForceError {
     }
 }
 
-/// What `--force-new-cluster` gives up, because the member may lack writes. Its store is at
+/// What `--force-new-cluster` gives up, because the member may lack writes. Its log ends at
 /// `revision`.
 pub(super) fn loss_by_flag(config: &Config, revision: i64) -> Option<HistoryLoss> {
     if config.force_keeps_history {

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::thread;
 
 use bytes::Bytes;
-use keystead_mvcc::Read as _;
 use keystead_mvcc::{self as mvcc, Store};
 use keystead_state::{Reader, State};
 use keystead_storage::blocking::{simulated, wait_for};
@@ -176,19 +175,6 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
     if let Some(vote) = unvoted.and_then(|it| restored::first_vote(it, &opened.store)) {
         let saved = force_new_cluster::save_vote(&wal, &mut recovered, vote).await;
         saved.map_err(|error| StartError::Core(error.to_string()))?;
-    }
-    if config.force_new_cluster
-        && Marker::Forced.is_set(&config.data_dir)?
-        && !failpoint!(ForceAgain)
-    {
-        tracing::warn!(
-            "--force-new-cluster has no effect, because it acts only once on a data directory: remove it, and use \
-             `keystead recover` if the quorum is lost again"
-        );
-    } else if config.force_new_cluster {
-        let loss = force_new_cluster::loss_by_flag(config, opened.store.current());
-        force_new_cluster::force(config, &wal, &mut recovered, applied_state.as_ref(), loss)
-            .await?;
     }
     let store = opened.store;
     let (state, reader) = State::open(store.clone(), opened.writer, config.limits)?;

@@ -3,7 +3,7 @@
 //!
 //! It first asks the other members, and refuses if the cluster still has a quorum or one of them
 //! has more of the log. Whatever accepts a connection at a member's address is alive, so the
-//! recovery also refuses if it gets no state from there.
+//! recovery also refuses if it gets no state from there. `--force-new-cluster` asks nobody.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ use keystead_storage::data_dir::Marker;
 use keystead_storage::position_after;
 use tokio::runtime::Builder;
 
-use super::force_new_cluster::{ForceError, READ_BYTES, force, in_force};
-use super::open::{self, Parts, StartError};
+use super::force_new_cluster::{ForceError, READ_BYTES, force, in_force, loss_by_flag};
+use super::open::{self, Log, Parts, StartError};
 use crate::config::Config;
 use crate::member_state::incarnation::random_id;
 use crate::peers::DIAL_TIMEOUT;
@@ -195,21 +195,46 @@ impl Recovery {
             bump_revision,
             keep_leases,
         });
-        let Parts {
-            wal,
-            recovered,
-            applied_state,
-            ..
-        } = &mut self.parts;
-        let forced = drive(force(
-            &self.config,
-            wal,
-            recovered,
-            applied_state.as_ref(),
-            loss,
-        ));
-        Ok(forced.map_err(StartError::from)?)
+        Ok(drive(force_parts(&self.config, &mut self.parts, loss))?)
     }
+}
+
+/// Opens the parts of a member that starts, after the recovery that `--force-new-cluster` asks for.
+pub(crate) async fn open_for_start(config: &Config, log: Log) -> Result<Parts, StartError> {
+    let mut parts = open::open(config, log.clone()).await?;
+    if !config.force_new_cluster {
+        return Ok(parts);
+    }
+    if Marker::Forced.is_set(&config.data_dir)? && !failpoint!(ForceAgain) {
+        tracing::warn!(
+            "--force-new-cluster has no effect, because it acts only once on a data directory: remove it, and use \
+             `keystead recover` if the quorum is lost again"
+        );
+        return Ok(parts);
+    }
+    // The jump counts from the end of the log, which may contain an earlier one.
+    apply_log(&mut parts)?;
+    let loss = loss_by_flag(config, parts.store.current());
+    force_parts(config, &mut parts, loss).await?;
+    // Raft applies the log again, from the store's last flush.
+    drop(parts);
+    open::open(config, log).await
+}
+
+async fn force_parts(
+    config: &Config,
+    parts: &mut Parts,
+    loss: Option<HistoryLoss>,
+) -> Result<(), StartError> {
+    let applied_state = parts.applied_state.as_ref();
+    Ok(force(
+        config,
+        &parts.wal,
+        &mut parts.recovered,
+        applied_state,
+        loss,
+    )
+    .await?)
 }
 
 fn is_damaged(config: &Config, parts: &Parts) -> Result<bool, StartError> {

@@ -1,11 +1,13 @@
 //! At most one cluster accepts writes, unless an operator forces a second one and is told.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use keystead_proto::v3lockpb::LockRequest;
+use keystead_server::snapshot::clock_revision;
 use keystead_tests::{Kind, Unary, both_kinds, eventually, http, keep_alive};
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -168,6 +170,29 @@ async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check(
     assert!(put(&old.client(), "k", "old").await > overruled);
     shows(&new, "/health", "SUPERSEDED").await;
     new.refuses(&["resume"], "made the primary later").await;
+}
+
+#[tokio::test]
+async fn a_forced_recovery_counts_a_jump_that_only_the_log_has() {
+    let source = Site::keystead(1).await;
+    let mut standby = source.standby(1).await;
+    standby.reached(put(&source.client(), "k", "v").await).await;
+    standby.kill();
+    standby.cluster.member(0).set_flag("--flush-interval", "1h");
+    standby.launch();
+    standby.reached(put(&source.client(), "k", "w").await).await;
+    standby.succeed(0, &["promote", "--force"]).await;
+    let promoted = put(&standby.client(), "k", "promoted").await;
+    standby.kill();
+
+    let member = standby.cluster.member(0);
+    member.launch_with(&["--force-new-cluster".to_owned()], &BTreeMap::new());
+    member.response_or_end().await.expect("it starts");
+    let recovered = put(&standby.client(), "k", "recovered").await;
+    assert!(
+        (promoted + 1..=clock_revision()).contains(&recovered),
+        "{recovered}"
+    );
 }
 
 /// Checks that `takeover` costs the site the watches that require a leader, and no other.
