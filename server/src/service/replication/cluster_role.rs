@@ -155,7 +155,9 @@ impl Replication {
     ) -> Result<ResumeResponse, GrpcStatus> {
         let role = self.current_role(metadata).await?;
         let lineage = self.member.reader.lineage();
-        let is_superseded = role == Role::Primary && lineage.has_forced_successor();
+        // An interrupted request leaves the cluster demoted.
+        let is_superseded =
+            matches!(role, Role::Primary | Role::Demoted) && lineage.has_forced_successor();
         if !is_superseded && self.member.role_status().is_superseded {
             return Err(refused(
                 "the other cluster was made the primary later, and accepts writes; stop it, or use `keystead standby \
@@ -163,12 +165,11 @@ impl Replication {
             ));
         }
         if is_superseded {
-            promotion::pass_successor(&self.member).await?;
-        }
-        let resumed = lineage.is_held() || is_superseded;
-        if resumed {
+            promotion::overrule(&self.member).await?;
+        } else if lineage.is_held() {
             self.member.step(Step::Resume(true)).await?;
         }
+        let resumed = is_superseded || lineage.is_held();
         Ok(ResumeResponse { resumed })
     }
 

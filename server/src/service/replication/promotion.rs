@@ -3,14 +3,14 @@
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
-use keystead_proto::internal::{HistoryLoss, LaterRecordKind, Promotion, Role, Stage, TakeOver};
+use keystead_proto::internal::{Promotion, Role, Stage, TakeOver};
 use keystead_proto::replication::{AbortResponse, PromoteRequest, PromoteResponse};
 use keystead_raft::{bump_to_clock, clock_term};
 use keystead_state::{Conflict, Refusal};
 use tokio::time::sleep;
 
 use crate::error::{Code, GrpcStatus};
-use crate::member::cluster_role::{client_urls, own_record};
+use crate::member::cluster_role::client_urls;
 use crate::member::local_member::LocalMember;
 use crate::replicator::{Replicator, Switchover};
 use crate::standby::ticket;
@@ -126,30 +126,39 @@ async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> Gr
 /// source's revision too. The bump then counts from the last revision that this cluster has seen
 /// there.
 fn bump(member: &LocalMember, request: PromoteRequest) -> u64 {
-    let (lineage, current) = (member.reader.lineage(), member.reader.store().current());
-    let reported = member.role_status().report.source_revision;
-    let seen = reported.max(lineage.source_revision);
+    let (current, seen) = (member.reader.store().current(), seen_at_source(member));
     if request.bump_to_clock {
         return bump_to_clock(current, seen);
     }
-    let bump = request.bump_revision;
+    let (bump, is_held) = (request.bump_revision, member.reader.lineage().is_held());
     match u64::try_from(seen - current) {
-        Ok(lead) if bump > 0 && (lineage.is_held() || lead >= bump) => bump.saturating_add(lead),
+        Ok(lead) if bump > 0 && (is_held || lead >= bump) => bump.saturating_add(lead),
         _ => bump,
     }
 }
 
-/// Prepares a superseded primary for the clients of the cluster that it overrules. That cluster's
-/// writes are lost, as in a recovery.
-pub(super) async fn pass_successor(member: &LocalMember) -> Result<(), Refusal> {
+/// Lets a superseded primary overrule its successor, whose writes are then lost. That is a forced
+/// promotion in the other direction, so a demotion comes first. Of several concurrent promotions,
+/// only one raises the revision.
+pub(super) async fn overrule(member: &LocalMember) -> Result<(), Refusal> {
     pass_term(member, clock_term()).await?;
-    let loss = HistoryLoss {
-        timeline_id: member.random_id(),
-        bump_revision: bump_to_clock(member.reader.store().current(), 0),
-        keep_leases: false,
+    // Another request may have finished during the election.
+    if !member.reader.has_forced_successor() {
+        return Ok(());
+    }
+    member.change_role(Role::Demoted, 0).await?;
+    let take_over = TakeOver {
+        id: member.random_id(),
+        force: true,
+        bump_revision: bump_to_clock(member.reader.store().current(), seen_at_source(member)),
     };
-    let record = own_record(LaterRecordKind::Recovery, &loss);
-    member.consensus.propose_one(record).await.map(drop)
+    member.step(Step::TakeOver(take_over)).await
+}
+
+/// The highest revision that this cluster has seen at the other one.
+fn seen_at_source(member: &LocalMember) -> i64 {
+    let reported = member.role_status().report.source_revision;
+    reported.max(member.reader.lineage().source_revision)
 }
 
 /// Promotes without the source. Returns the warnings.

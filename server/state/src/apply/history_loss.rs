@@ -6,9 +6,8 @@
 //! - Leases cannot be renewed, because a holder may rely on a lock whose key is lost.
 //! - A new timeline begins, so a standby or backup that has the lost writes keeps them.
 //!
-//! A forced promotion, a recovery and a superseded primary that resumes take this step through the
-//! log. A restore has no log, and builds its store with the same result
-//! (`server/src/snapshot/restore.rs`).
+//! A forced promotion and a recovery take this step through the log. A restore has no log, and
+//! builds its store with the same result (`server/src/snapshot/restore.rs`).
 
 use keystead_proto::internal::{HistoryLoss, Role};
 

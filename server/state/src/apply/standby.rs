@@ -271,6 +271,7 @@ impl State {
         let lineage = self.lineage_mut();
         let stage = lineage.successor.as_ref().map(Promotion::stage);
         if role == Role::Primary && stage == Some(Stage::Forced) {
+            // Only members of 0.7.0 and earlier propose the step for this case.
             succession::overrule(lineage);
         } else if lineage.is_held() {
             (lineage.hold, lineage.timeline) = (String::new(), None);

@@ -173,6 +173,27 @@ async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check(
 }
 
 #[tokio::test]
+async fn a_superseded_primary_resumes_while_a_member_is_down() {
+    let mut old = Site::keystead(3).await;
+    let mut new = old.standby(1).await;
+    new.reached(put(&old.client(), "k", "v").await).await;
+    old.kill();
+    new.succeed(0, &["promote", "--force"]).await;
+    let overruled = put(&new.client(), "k", "new").await;
+    // After their restart, the others do not know which release the third member runs.
+    (0..2).for_each(|member| old.cluster.member(member).launch());
+    old.reports("refuses writes").await;
+    new.kill();
+
+    old.succeed(0, &["resume"]).await;
+    let resumed = put(&old.client(), "k", "old").await;
+    assert!(
+        (overruled + 1..=clock_revision()).contains(&resumed),
+        "{resumed}"
+    );
+}
+
+#[tokio::test]
 async fn a_forced_recovery_counts_a_jump_that_only_the_log_has() {
     let source = Site::keystead(1).await;
     let mut standby = source.standby(1).await;
