@@ -55,7 +55,6 @@ impl Mirror<'_> {
         }
         let any_key = Range {
             limit: 1,
-            keys_only: true,
             ..Range::new(self.source_keys())
         };
         let found = self.source.range(any_key).await?;
@@ -90,14 +89,8 @@ impl Mirror<'_> {
         }
         let same_key = Range::new(KeyRange::key(kv.key.clone()));
         // The user at the destination need not be permitted to read that key.
-        self.destination
-            .client
-            .range(same_key)
-            .await
-            .is_ok_and(|found| {
-                let is_same = |it: &KeyValue| it.create_revision == kv.create_revision;
-                found.header.cluster_id == cluster_id && found.kvs.iter().any(is_same)
-            })
+        let found = self.destination.client.range(same_key).await;
+        found.is_ok_and(|it| it.header.cluster_id == cluster_id && it.kvs.contains(kv))
     }
 
     /// Deletes or refuses the keys that the source lacks at `revision`. Keys with leases belong to
