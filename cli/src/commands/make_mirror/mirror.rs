@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use keystead_client::bytes::Bytes;
 use keystead_client::{
-    Client, Delete, Event, EventKind, KeyRange, KeyValue, Notice, OnGap, Op, Put, Range, Scan,
-    Scanner, Watch,
+    Client, Delete, Event, EventKind, KeyRange, KeyValue, Kind, Notice, OnGap, Op, Put, Range,
+    Scan, Scanner, Watch,
 };
 
 use super::destination::{Destination, Outage};
@@ -60,7 +60,7 @@ impl Mirror<'_> {
         let found = self.source.range(any_key).await?;
         let revision = found.header.revision;
         match found.kvs.first() {
-            Some(kv) if self.feeds_itself(kv, found.header.cluster_id).await => {
+            Some(kv) if self.feeds_itself(kv, found.header.cluster_id).await? => {
                 return Err(Error::OwnSource);
             }
             None if self.extra_keys == ExtraKeys::Delete => return Err(Error::EmptySource),
@@ -82,15 +82,18 @@ impl Mirror<'_> {
 
     /// Whether one prefix contains the other within one cluster. `kv` is a key of the source. The
     /// cluster ID alone does not tell, because all clusters with default settings share it.
-    async fn feeds_itself(&self, kv: &KeyValue, cluster_id: u64) -> bool {
+    async fn feeds_itself(&self, kv: &KeyValue, cluster_id: u64) -> Result<bool, Error> {
         let (old, new) = (&self.prefix, &self.new_prefix);
         if old == new || !(old.starts_with(new) || new.starts_with(old)) {
-            return false;
+            return Ok(false);
         }
         let same_key = Range::new(KeyRange::key(kv.key.clone()));
-        // The user at the destination need not be permitted to read that key.
-        let found = self.destination.client.range(same_key).await;
-        found.is_ok_and(|it| it.header.cluster_id == cluster_id && it.kvs.contains(kv))
+        match self.destination.client.range(same_key).await {
+            Ok(found) => Ok(found.header.cluster_id == cluster_id && found.kvs.contains(kv)),
+            // The key may lie outside the destination's prefix, and so outside its user's permissions.
+            Err(error) if error.kind == Kind::PermissionDenied => Ok(false),
+            Err(error) => Err(Error::Destination(error)),
+        }
     }
 
     /// Deletes or refuses the keys that the source lacks at `revision`. Keys with leases belong to
