@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::row::ROW_OVERHEAD_BYTES;
 use crate::{Revision, Row, Stamp};
 
-/// Packing gains little for a longer payload.
+/// The longest payload of a row that is packed into a run. Longer ones would save little memory.
 const PACKED_PAYLOAD_BYTES_MAX: usize = 4096;
 
 /// Consecutive rows of one revision.

@@ -2,7 +2,7 @@
 //! retention, so that history never stops writes.
 //!
 //! Stores differ in size, so each member judges its own and proposes an ordinary compaction. It
-//! first lets the previous one finish, whoever has made it. `history.rs` measures what a compaction
+//! first waits for any running compaction to finish. `history.rs` measures what a compaction
 //! would free, and `plan.rs` decides. Writes that reach the quota meanwhile wait
 //! (`member/quota.rs`), and only this task raises the alarm NOSPACE for them.
 

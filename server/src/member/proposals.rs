@@ -59,7 +59,7 @@ struct ReplyBox {
     /// The outcomes that the core thread has delivered.
     outcomes: Mutex<Vec<(u64, Outcome)>>,
     delivered: Notify,
-    /// The time from which the caller no longer waits, by token.
+    /// When the caller of each proposal stops waiting, indexed by the token of the proposal.
     deadlines: Mutex<Vec<Option<Instant>>>,
     /// Notified when a client may have cancelled a waiting call.
     cancelled: Notify,

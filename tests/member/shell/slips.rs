@@ -32,7 +32,7 @@ enum Effect {
     Fails,
     /// It only reads, so only a surplus value is tried.
     Reads,
-    /// It only reads, and has no end. The valid line is not run.
+    /// The command only reads, and runs until it is stopped. So only its invalid forms are tried.
     Serves,
 }
 

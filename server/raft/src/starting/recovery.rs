@@ -3,7 +3,7 @@
 //!
 //! It first asks the other members, and refuses if the cluster still has a quorum or one of them
 //! has more of the log. Whatever accepts a connection at a member's address is alive, so the
-//! recovery also refuses if it gets no state from there. `--force-new-cluster` asks nobody.
+//! recovery also refuses if it gets no state from there. `--force-new-cluster` skips these checks.
 
 use std::collections::BTreeMap;
 

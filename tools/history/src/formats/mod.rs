@@ -109,7 +109,7 @@ pub fn read_file(
         Some(_) => None,
         None => match File::parse(&text) {
             Ok(file) if file.prefix.is_some() => return Ok((file, keys.warnings)),
-            // It may as well be a configuration whose only section has that name.
+            // Without a prefix, it may be an export, or a configuration with one section `keys`.
             Ok(_) => Some(Error::Unusable(NO_PREFIX.to_owned())),
             Err(error) => Some(error),
         },
